@@ -1,5 +1,6 @@
 /* Reads the application.properties and application.yml of Spring Boot, Quarkus and Micronaut. */
 import { parseAllDocuments } from 'yaml'
+import { tryOr } from '../../base/try-or.ts'
 import { javaModules } from './dependencies.ts'
 import { names, text } from './project.ts'
 
@@ -96,13 +97,7 @@ function propertiesIn(source: string): Property[] {
 function yamlDocuments(source: string): Property[][] {
   // Errors are tolerated, because Maven fills in values such as @project.version@, which are not valid YAML.
   const documents = parseAllDocuments(source, { logLevel: 'silent', uniqueKeys: false })
-  return Array.from(documents, (document) => {
-    try {
-      return flatten(document.toJS(), [])
-    } catch {
-      return []
-    }
-  })
+  return Array.from(documents, (document) => tryOr(() => flatten(document.toJS(), []), []))
 }
 
 function flatten(value: unknown, keys: readonly string[]): Property[] {

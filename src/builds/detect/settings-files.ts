@@ -1,4 +1,5 @@
 import { parse } from 'smol-toml'
+import { tryOr } from '../../base/try-or.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { text } from './project.ts'
 
@@ -9,14 +10,6 @@ import { text } from './project.ts'
  */
 export function settingOf(folder: string, file: string, path: string): unknown {
   const source = text(folder, file)
-  const all = file.endsWith('.json') ? tryParseJson(source) : tryParseToml(source)
+  const all = file.endsWith('.json') ? tryParseJson(source) : tryOr<unknown>(() => parse(source), undefined)
   return path.split('.').reduce((value, key) => (value as Record<string, unknown> | undefined)?.[key], all)
-}
-
-function tryParseToml(source: string): unknown {
-  try {
-    return parse(source)
-  } catch {
-    return undefined
-  }
 }

@@ -1,3 +1,4 @@
+import { tryParseJson } from '../../base/json/parse-json.ts'
 /* The syntax of Dockerfiles: https://docs.docker.com/reference/dockerfile/ */
 
 export interface Instruction {
@@ -76,12 +77,8 @@ export function wordsOf(text: string): string[] {
 
 /** @returns undefined unless the text is a JSON array of strings, which is the "exec form" */
 export function jsonList(text: string): string[] | undefined {
-  try {
-    const value: unknown = JSON.parse(text)
-    return Array.isArray(value) && value.every((each) => typeof each === 'string') ? value : undefined
-  } catch {
-    return undefined
-  }
+  const value = tryParseJson(text)
+  return Array.isArray(value) && value.every((each) => typeof each === 'string') ? value : undefined
 }
 
 /** Replaces the variables in a word, and removes its quotes. */

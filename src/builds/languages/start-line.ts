@@ -1,5 +1,5 @@
 import { shellWord } from '../../base/text/shell-words.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { goModuleName } from '../detect/compiled-apps.ts'
 import { rubyApp } from '../detect/known-program.ts'
 import { phpSite } from '../detect/php-site.ts'
@@ -67,12 +67,7 @@ export function documentRoot(folder: string, line = procfileOf(folder).get('web'
   const site = phpSite(folder)
   const root = named ?? (isRunnable(site) ? site.exec.args.at(-1) : call ? '.' : undefined)
   if (root === undefined || /^(?!.*\.\.)[\w./-]+$/.test(root)) return root
-  throw bundleError(
-    'P2P_BUNDLE_FOLDER_INVALID',
-    'build',
-    root,
-    'cannot be a document root. Name a subfolder with letters, digits, "_" and "-".',
-  )
+  throw unbuildableError(root, 'cannot be a document root. Name a subfolder with letters, digits, "_" and "-"')
 }
 
 function lineOf(found: DetectedProgram): string | undefined {

@@ -1,8 +1,9 @@
-import { type Dirent, lstatSync, readdirSync } from 'node:fs'
+import { lstatSync, readdirSync } from 'node:fs'
 import { readFile, realpath } from 'node:fs/promises'
 import { join, posix } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { tryOr } from '../../base/try-or.ts'
+import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { CHECKOUT_GAPS, isLfsPointer, missingSubmodules } from './incomplete-checkout.ts'
 import { fileOnDisk } from '../../bundles/archive/packed-file.ts'
 
@@ -31,7 +32,7 @@ export async function checkBuildContext(context: string, dockerfile?: string): P
   const { isIgnored, hasExceptions } = await contextRules(root, dockerfile)
   const refusal = (gap: keyof typeof CHECKOUT_GAPS, path: string): Error => {
     const sentence = `${CHECKOUT_GAPS[gap]}${path === '.' ? '' : ', or add it to .dockerignore'}.`
-    return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build-context', join(context, path), sentence)
+    return invalidFolder('build-context', join(context, path), sentence)
   }
   const submodule = (await missingSubmodules(root)).find(
     (path) => path === '.' || !(path.startsWith('../') || isIgnored(path)),
@@ -39,7 +40,8 @@ export async function checkBuildContext(context: string, dockerfile?: string): P
   if (submodule !== undefined) throw refusal('missing-submodule', submodule)
   const checkFolder = async (folder: string): Promise<void> => {
     await nextTurn()
-    for (const entry of entriesOf(join(root, folder))) {
+    // What cannot be read is left to the engine too, which fails only if the build needs it.
+    for (const entry of tryOr(() => readdirSync(join(root, folder), { withFileTypes: true }), [])) {
       const path = posix.join(folder, entry.name)
       if (entry.name === '.git' || entry.name === 'node_modules') continue
       if (entry.isDirectory() && (hasExceptions || !isIgnored(path))) await checkFolder(path)
@@ -67,21 +69,8 @@ export async function contextRules(root: string, dockerfile: string | undefined)
   }
 }
 
-/** What cannot be read is left to the engine too, which fails only if the build needs it. */
-function entriesOf(folder: string): Dirent[] {
-  try {
-    return readdirSync(folder, { withFileTypes: true })
-  } catch {
-    return []
-  }
-}
-
 function isPointerAt(absolute: string, path: string): boolean {
-  try {
-    return isLfsPointer(fileOnDisk(path, absolute, lstatSync(absolute)))
-  } catch {
-    return false
-  }
+  return tryOr(() => isLfsPointer(fileOnDisk(path, absolute, lstatSync(absolute))), false)
 }
 
 /** Reads the first of the files that exists. */
@@ -94,11 +83,8 @@ async function ignoreRules(files: readonly string[]): Promise<IgnoreRule[]> {
     .flatMap((line) => {
       const glob = posix.join('.', line.replace(/^!\s*/, ''), '.')
       const source = glob.replaceAll(/\*\*\/?|\[[^\]]+\]|\\.|[^\w/]/gu, (token) => WILDCARDS[token] ?? literal(token))
-      try {
-        return { glob, pattern: new RegExp(`^${source}(/|$)`), isException: line.startsWith('!') }
-      } catch {
-        return []
-      }
+      const pattern = tryOr(() => new RegExp(`^${source}(/|$)`), undefined)
+      return pattern ? { glob, pattern, isException: line.startsWith('!') } : []
     })
 }
 

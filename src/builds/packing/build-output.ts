@@ -1,5 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { basename, dirname, join, posix, resolve } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import { envValuesIn } from '../../base/text/env-file.ts'
 import { wordsOf } from './ignored-files.ts'
 import { readPackageJson } from './installed-packages.ts'
@@ -77,13 +78,10 @@ function pathsIn(root: string, skipped: readonly string[]): string[] {
   const paths = [] as string[]
   for (const folder of folders) {
     if (folders.length + paths.length > ENTRIES_MAX) break
-    try {
-      for (const entry of readdirSync(join(root, folder), { withFileTypes: true })) {
-        const path = posix.join(folder, entry.name)
-        if (!NOT_SOURCE.test(entry.name) && !skipped.includes(path)) (entry.isDirectory() ? folders : paths).push(path)
-      }
-    } catch {
-      // The build cannot have read this folder either.
+    // The build cannot have read an unreadable folder either.
+    for (const entry of tryOr(() => readdirSync(join(root, folder), { withFileTypes: true }), [])) {
+      const path = posix.join(folder, entry.name)
+      if (!NOT_SOURCE.test(entry.name) && !skipped.includes(path)) (entry.isDirectory() ? folders : paths).push(path)
     }
   }
   return paths

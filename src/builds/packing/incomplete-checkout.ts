@@ -1,8 +1,9 @@
 /* Finds missing submodules and Git LFS files, which CI systems do not fetch by default. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, posix, relative, sep } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import type { Manifest } from '../../service/index.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { exclusionOf, isOptional } from '../../bundles/archive/exclusions.ts'
 import { git, isInCheckout } from './git.ts'
 import type { PackedFile } from '../../bundles/archive/packed-file.ts'
@@ -62,21 +63,13 @@ export async function missingSubmodules(folder: string): Promise<string[]> {
 
 /** Returns the absolute paths in a folder's `.gitmodules`. */
 function declaredIn(folder: string): string[] {
-  try {
-    const lines = readFileSync(join(folder, '.gitmodules'), 'utf8').matchAll(/^\s*path\s*=\s*"?(.+?)"?\s*$/gm)
-    return Array.from(lines, ([, path = '']) => join(folder, path))
-  } catch {
-    return []
-  }
+  const text = tryOr(() => readFileSync(join(folder, '.gitmodules'), 'utf8'), '')
+  return Array.from(text.matchAll(/^\s*path\s*=\s*"?(.+?)"?\s*$/gm), ([, path = '']) => join(folder, path))
 }
 
 /** Git creates an empty folder for each submodule. One without a folder is no longer in the commit. */
 function isEmpty(path: string): boolean {
-  try {
-    return readdirSync(path).every((name) => name === '.git' || name === '.DS_Store')
-  } catch {
-    return false
-  }
+  return tryOr(() => readdirSync(path).every((name) => name === '.git' || name === '.DS_Store'), false)
 }
 
 /**
@@ -114,5 +107,5 @@ export async function checkSubmodules(
 
 function gapError(reason: keyof typeof CHECKOUT_GAPS, path: string): Error {
   const exclusion = path === '.' ? '' : `, or exclude it with "files": ["!${path}"]`
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, path, `${CHECKOUT_GAPS[reason]}${exclusion}.`)
+  return invalidFolder(reason, path, `${CHECKOUT_GAPS[reason]}${exclusion}.`)
 }

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
 import { join, posix } from 'node:path'
 import type { Manifest } from '../../service/index.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from './incomplete-checkout.ts'
 import type { PackedFile } from '../../bundles/archive/packed-file.ts'
 import { type Selection, selectFiles } from './service-folder.ts'
@@ -49,7 +49,7 @@ export async function mountedFiles(
   const empty = sources.find((source) => !seeds.includes(source) && !paths.some((path) => isIn(path, source)))
   if (empty !== undefined) {
     const sentence = 'is mounted into the container, but is missing or empty. For data, use a volume instead.'
-    throw bundleError('P2P_BUNDLE_FOLDER_INVALID', 'missing-mount', empty, sentence)
+    throw invalidFolder('missing-mount', empty, sentence)
   }
   for (const path of paths) if (!sources.some((source) => isIn(path, source))) selection.files.delete(path)
   refuseLfsPointers([...selection.files.values()])

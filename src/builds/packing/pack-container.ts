@@ -1,7 +1,7 @@
 import { utf8 } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type ContainerProgram, type Manifest, manifestNotes, parseManifest } from '../../service/index.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { generatedFile } from '../../bundles/archive/packed-file.ts'
 import { protectPrivateFiles } from './private-files.ts'
 import { type PackedBundle, packFiles, type SegmentedBundleOptions } from '../../bundles/archive/write-bundle.ts'
@@ -94,8 +94,6 @@ function checkManifest(manifest: Manifest): Manifest {
   try {
     return parseManifest(manifest, String(manifest.name))
   } catch (cause) {
-    throw bundleError('P2P_BUNDLE_FOLDER_INVALID', 'service-manifest', undefined, `is invalid: ${messageOf(cause)}.`, {
-      cause,
-    })
+    throw invalidFolder('service-manifest', undefined, `is invalid: ${messageOf(cause)}.`, cause)
   }
 }

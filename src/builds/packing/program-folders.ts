@@ -10,7 +10,7 @@ import {
   subfolderOf,
 } from '../../service/index.ts'
 import { statsOf } from '../detect/project.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { nameFault } from '../../bundles/archive/entry-name.ts'
 import { exclusionOf } from '../../bundles/archive/exclusions.ts'
 import { generatedFile } from '../../bundles/archive/packed-file.ts'
@@ -95,5 +95,5 @@ export function markEmptyFolders(
 }
 
 function invalid(key: string, sentence: string): Error {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', key, undefined, `${sentence}.`)
+  return invalidFolder(key, undefined, `${sentence}.`)
 }

@@ -1,7 +1,7 @@
 import type { Permissions } from '../../service/contract/permissions.ts'
 import { escapePlaceholders } from '../../runtime/index.ts'
 import type { Manifest } from '../../service/index.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { type ListedVolume, placeVolumes } from './program-folders.ts'
 import { type Detection, DOCKERFILES } from '../detect/detect-service.ts'
 import { programOfLine } from '../detect/procfile.ts'
@@ -119,5 +119,5 @@ function completeContainer(
 }
 
 function invalid(sentence: string, reason = 'service-manifest'): Error {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, undefined, sentence)
+  return invalidFolder(reason, undefined, sentence)
 }

@@ -1,7 +1,7 @@
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { firstNames } from '../../base/text/first-names.ts'
 import { findPackage, readPackageJson } from './installed-packages.ts'
-import { has, text } from '../detect/project.ts'
+import { has, matches, text } from '../detect/project.ts'
 import { type BuildFinding, importedPackages, type LocalBuild, runsNode } from './local-build.ts'
 
 /** Finds packages that a program needs and that are not in its bundle. None is fatal, because the nodes may have them. */
@@ -43,7 +43,7 @@ export async function requirementFindings(build: LocalBuild): Promise<BuildFindi
     add('composer.json', missing, 'run "composer install --no-dev" and deploy again')
   }
   if (packs(/\.r[bu]$/) && !packs(/\/specifications\/[^/]+\.gemspec$/)) {
-    const gems = Array.from(text(folder, 'Gemfile').matchAll(/^gem\s+["']([\w.-]+)/gm), ([, name = '']) => name)
+    const gems = matches(text(folder, 'Gemfile'), /^gem\s+["']([\w.-]+)/gm)
     // Bundler installs gems for the whole machine by default.
     add('Gemfile', gems, 'install them on every node that may run the service', true)
   }
@@ -56,14 +56,12 @@ function normalised(name: string): string {
 
 /** Follows the includes of a requirements file one level deep. */
 function pythonRequirements(folder: string, file: string): string[] {
-  const namesIn = (source: string, pattern: RegExp): string[] =>
-    Array.from(source.matchAll(pattern), ([, name = '']) => name)
   const source = text(folder, file)
   if (file === 'requirements.txt') {
-    const included = namesIn(source, /^-r\s*(\S+)/gm).map((path) => text(folder, path))
-    return namesIn([source, ...included].join('\n'), /^(\w[\w.-]*)(?=[\s[<>=!~;@]|$)/gm)
+    const included = matches(source, /^-r\s*(\S+)/gm).map((path) => text(folder, path))
+    return matches([source, ...included].join('\n'), /^(\w[\w.-]*)(?=[\s[<>=!~;@]|$)/gm)
   }
   const list = /^dependencies\s*=\s*\[((?:"[^"]*"|'[^']*'|[^\]"'])*)\]/m.exec(source)?.[1] ?? ''
   const table = /^\[(?:packages|tool\.poetry\.dependencies)\]\n((?:(?!\[).*\n?)*)/m.exec(source)?.[1] ?? ''
-  return [...namesIn(list, /(?:^|,)\s*["'](\w[\w.-]*)/gm), ...namesIn(table, /^(?!python\b(?!-))(\w[\w.-]*)\s*=/gm)]
+  return [...matches(list, /(?:^|,)\s*["'](\w[\w.-]*)/gm), ...matches(table, /^(?!python\b(?!-))(\w[\w.-]*)\s*=/gm)]
 }

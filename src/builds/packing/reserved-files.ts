@@ -1,5 +1,6 @@
 import { realpathSync } from 'node:fs'
 import { relative, sep } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import { isAtOrBelow } from '../../base/system/is-within.ts'
 import type { Manifest } from '../../service/index.ts'
 import { commandTexts } from '../detect/project.ts'
@@ -45,13 +46,6 @@ export function applyReserved(
 
 /** Returns a path as a bundle of the folder would name it. @param folder a real path */
 export function pathIn(folder: string, path: string): string {
-  return relative(folder, realOf(path)).split(sep).join('/').normalize('NFC')
-}
-
-function realOf(path: string): string {
-  try {
-    return realpathSync.native(path)
-  } catch {
-    return path
-  }
+  const real = tryOr(() => realpathSync.native(path), path)
+  return relative(folder, real).split(sep).join('/').normalize('NFC')
 }

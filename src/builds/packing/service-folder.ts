@@ -4,7 +4,7 @@ import { dirname, join, posix, sep } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { DeployError } from '../../base/errors.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { invalidFolder, tooLargeToPackError } from '../../bundles/archive/bundle-error.ts'
 import { BUNDLE_LIMITS } from '../../bundles/archive/bundle-limits.ts'
 import { nameFault } from '../../bundles/archive/entry-name.ts'
 import { commandsOf, packagesIn, type PlacedPackage, placePackages, readPackageJson } from './installed-packages.ts'
@@ -112,7 +112,7 @@ class FolderWalk {
   async addNamed(path: string): Promise<void> {
     const facts = await lstat(join(this.#root, path)).catch(() => undefined)
     if (!facts)
-      throw refusalError(
+      throw invalidFolder(
         'missing-file',
         path,
         'does not exist. It is listed under "files" in manifest.json, or was just removed.',
@@ -127,7 +127,7 @@ class FolderWalk {
     const duplicate = names.find((name) => name !== inBundle(name) && names.includes(inBundle(name)))
     if (duplicate !== undefined) {
       const sentence = 'appears twice, in two different Unicode forms. Remove one of them.'
-      throw refusalError('unicode-form', join(path, duplicate), sentence)
+      throw invalidFolder('unicode-form', join(path, duplicate), sentence)
     }
     for (const name of names.sort()) {
       const below = path === '' ? name : `${path}/${name}`
@@ -198,22 +198,26 @@ class FolderWalk {
     if (this.#rules.skipped?.has(path)) return void this.#selection.leftOut.add(path)
     const fault = nameFault(path)
     if (fault)
-      throw refusalError(fault.reason, path, `${fault.sentence}. Rename it, or exclude it with ${exclusion(path)}.`)
+      throw invalidFolder(fault.reason, path, `${fault.sentence}. Rename it, or exclude it with ${exclusion(path)}.`)
     if (facts.isSymbolicLink()) return this.#addLink(absolute, path, packing)
     if (facts.isDirectory()) return this.#addDirectory(absolute, path, packing)
     if (!facts.isFile()) {
-      throw refusalError(
+      throw invalidFolder(
         'special-file',
         path,
         `is not a regular file. Remove it, or exclude it with ${exclusion(path)}.`,
       )
     }
     if (facts.size > BUNDLE_LIMITS.fileBytesMax)
-      throw tooLarge('file-too-large', path, `is ${facts.size} bytes; the limit is ${BUNDLE_LIMITS.fileBytesMax}.`)
+      throw tooLargeToPackError(
+        'file-too-large',
+        path,
+        `is ${facts.size} bytes; the limit is ${BUNDLE_LIMITS.fileBytesMax}.`,
+      )
     const { files } = this.#selection
     if (files.size >= BUNDLE_LIMITS.fileCountMax && !files.has(path)) {
       const sentence = `exceeds the limit of ${BUNDLE_LIMITS.fileCountMax} files per bundle.`
-      throw tooLarge('too-many-files', path, sentence)
+      throw tooLargeToPackError('too-many-files', path, sentence)
     }
     files.set(path, fileOnDisk(path, absolute, facts))
   }
@@ -236,7 +240,7 @@ class FolderWalk {
     const facts = real?.startsWith(this.#root + sep) ? await lstat(real) : undefined
     if (real === undefined || !facts?.isFile()) {
       const sentence = `is a symbolic link. Replace it with the file itself, or exclude it with ${exclusion(path)}.`
-      throw refusalError('symbolic-link', path, sentence)
+      throw invalidFolder('symbolic-link', path, sentence)
     }
     await this.#add(real, path, packing, facts)
   }
@@ -263,13 +267,13 @@ function readList(listed: unknown): { roots: string[]; excluded: string[] } {
   if (listed === undefined) return { roots: [EVERYTHING], excluded: [] }
   const isList = Array.isArray(listed) && listed.every((item) => typeof item === 'string')
   if (!isList || listed.length > FILES_LISTED_MAX) {
-    throw refusalError('files-list', 'manifest.json', 'has an invalid "files" field: expected an array of paths.')
+    throw invalidFolder('files-list', 'manifest.json', 'has an invalid "files" field: expected an array of paths.')
   }
   const paths = listed.map((item: string) => {
     const path = item.replace(/^!/, '').replace(/^\.\//, '').replace(/\/$/, '')
     const fault = path === EVERYTHING ? undefined : nameFault(inBundle(path))
     if (fault)
-      throw refusalError(
+      throw invalidFolder(
         'files-list',
         'manifest.json',
         `lists ${JSON.stringify(item)} in "files", which ${fault.sentence}.`,
@@ -297,13 +301,4 @@ async function nameOnDisk(folder: string, path: string): Promise<string> {
 
 function exclusion(path: string): string {
   return `"files": ["!${path}"] in manifest.json`
-}
-
-function refusalError(reason: string, path: string, sentence: string): Error {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, path, sentence)
-}
-
-function tooLarge(reason: string, path: string, sentence: string): Error {
-  const remedy = 'Exclude unneeded files with "files" in manifest.json.'
-  return bundleError('P2P_BUNDLE_TOO_LARGE', reason, path, `${sentence} ${remedy}`)
 }

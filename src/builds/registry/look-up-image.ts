@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto'
 import { z } from 'zod'
+import { tryOr } from '../../base/try-or.ts'
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { plain } from '../../base/text/plain.ts'
@@ -100,13 +101,8 @@ function platformOf({ platform }: IndexEntry): string {
 
 /** @throws {CliError} P2P_CLI_TOOL_FAILED if the nodes could not run the image */
 export function checkedFacts(name: string, { config, layers }: FoundImage, platform: string): ImageConfig {
-  let facts: ImageConfig
-  try {
-    facts = parseImageConfig(config)
-  } catch {
-    throw notAnImage(name)
-  }
-  if (facts.diffIds.length !== layers.length) throw notAnImage(name)
+  const facts = tryOr(() => parseImageConfig(config), undefined)
+  if (facts?.diffIds.length !== layers.length) throw notAnImage(name)
   if (facts.platform !== withoutVariant(platform)) throw wrongPlatform(name, [facts.platform], platform)
   if (layers.every(({ size }) => size <= BUNDLE_LIMITS.layerBytesMax)) return facts
   throw pullFailed(name, `it has a layer of more than ${formatBytes(BUNDLE_LIMITS.layerBytesMax)}. Split that layer`)

@@ -1,5 +1,6 @@
 import { readlinkSync, realpathSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import { isWithin } from '../../base/system/is-within.ts'
 
 /**
@@ -19,12 +20,7 @@ export function innerTarget(root: string, path: string): string | undefined {
   const absolute = join(root, path)
   const written = readlinkSync(absolute)
   if (staysInside(path, written)) return written
-  let real: string
-  try {
-    real = realpathSync.native(absolute)
-  } catch {
-    real = resolve(dirname(absolute), written)
-  }
+  const real = tryOr(() => realpathSync.native(absolute), resolve(dirname(absolute), written))
   const target = relative(dirname(absolute), real).replaceAll('\\', '/') || '.'
   return isWithin(real, root) && staysInside(path, target) ? target : undefined
 }

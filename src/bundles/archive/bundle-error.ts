@@ -18,9 +18,38 @@ export function bundleError(
   return new DeployError(code, `${subject} ${toPrintable(sentence)}`, details, options)
 }
 
+/** Creates the error for a folder that cannot be packed. The message is `entry` followed by `sentence`. */
+export function invalidFolder(
+  reason: string,
+  entry: string | undefined,
+  sentence: string,
+  cause?: unknown,
+): DeployError {
+  return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, entry, sentence, cause === undefined ? undefined : { cause })
+}
+
 /** Creates the error for a source folder that cannot be built. The sentence gets a full stop. */
 export function unbuildableError(entry: string, sentence: string): DeployError {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', 'build', entry, `${sentence}.`)
+  return invalidFolder('build', entry, `${sentence}.`)
+}
+
+export function damagedError(
+  reason: string,
+  entry: string | undefined,
+  sentence: string,
+  options?: ErrorOptions,
+): DeployError {
+  return bundleError('P2P_BUNDLE_DAMAGED', reason, entry, `${sentence} Fetch or pack it again.`, options)
+}
+
+export function tooLargeError(reason: string, entry: string | undefined, sentence: string): DeployError {
+  return bundleError('P2P_BUNDLE_TOO_LARGE', reason, entry, `${sentence} Exclude files that the service does not need.`)
+}
+
+/** Like {@link tooLargeError}, for a user who is packing a folder. */
+export function tooLargeToPackError(reason: string, entry: string | undefined, sentence: string): DeployError {
+  const fix = 'Exclude unneeded files with "files" in manifest.json.'
+  return bundleError('P2P_BUNDLE_TOO_LARGE', reason, entry, `${sentence} ${fix}`)
 }
 
 const SHOWN_CHARACTERS_MAX = 300

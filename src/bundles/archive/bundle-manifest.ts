@@ -2,16 +2,16 @@ import { isUtf8 } from 'node:buffer'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { valid } from 'semver'
 import { z } from 'zod'
-import { SERVICE_KINDS, type ServiceKind } from '../../base/services/service-name.ts'
+import { SERVICE_KINDS } from '../../base/services/service-name.ts'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { type JsonSchema, type Manifest, parseStoredManifest } from '../../service/index.ts'
-import { BASE_IMAGE, type BaseImage, BUNDLE_IMAGE, type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
-import { bundleError } from './bundle-error.ts'
+import { BASE_IMAGE, BUNDLE_IMAGE, type BundleImage, parseImageConfig } from '../image/bundle-image.ts'
+import { bundleError, tooLargeError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import { checkNames, FILES_PER_TURN } from './entry-name.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
-import { BUNDLE_OUTPUT, type BundleOutput } from '../contract/build.ts'
+import { BUNDLE_OUTPUT } from '../contract/build.ts'
 
 /** Version of the bundle format in docs/internals/bundle.md. */
 export const BUNDLE_FORMAT = 1
@@ -26,17 +26,8 @@ export interface BundleMethod {
   result?: JsonSchema
 }
 
-/** `program` is a P2P Core release packed by `p2p upgrade`. All other kinds are services. */
-export type BundleKind = ServiceKind | 'program'
-
 /** The first entry of a bundle, which describes its contents. */
-export interface BundleManifest {
-  format: typeof BUNDLE_FORMAT
-  /** Service name. It comes from the manifest and defaults to the name of the folder. */
-  service: string
-  /** Semantic version (semver.org). It comes from the manifest and defaults to the version in package.json. */
-  version: string
-  kind: BundleKind
+export interface BundleManifest extends Omit<z.infer<typeof MANIFEST>, 'manifest' | 'methods' | 'files'> {
   /**
    * The service's own validated manifest, with name, version and kind filled in. Lists the permissions, secrets and services it requires. For
    * a P2P Core release it has only a name and version.
@@ -44,14 +35,6 @@ export interface BundleManifest {
   manifest: Manifest
   /** The service's methods; undefined if they can only be discovered at run time. */
   methods?: readonly BundleMethod[]
-  /** Set for kind `container`. */
-  image?: BundleImage
-  /** Set if a node has yet to build the files. The manifest then has a stand-in for the command, or `image` is one. */
-  isSource?: true
-  /** Set for the source of an image. */
-  bases?: readonly BaseImage[]
-  /** Set for a program that a node has built. */
-  output?: BundleOutput
   /** The files, sorted by path in UTF-16 code unit order. The bundle's entries are in the same order. */
   files: readonly BundleFile[]
 }
@@ -71,8 +54,11 @@ const SCHEMA = z.record(z.string(), z.json())
 
 const MANIFEST = z.strictObject({
   format: z.literal(BUNDLE_FORMAT),
+  /** Service name. It comes from the manifest and defaults to the name of the folder. */
   service: z.string(),
+  /** Semantic version (semver.org). It comes from the manifest and defaults to the version in package.json. */
   version: z.string().max(64),
+  /** `program` is a P2P Core release packed by `p2p upgrade`. All other kinds are services. */
   kind: z.enum([...SERVICE_KINDS, 'program']),
   manifest: z.record(z.string(), z.unknown()),
   methods: z
@@ -81,9 +67,13 @@ const MANIFEST = z.strictObject({
     )
     .max(128)
     .optional(),
+  /** Set for kind `container`. */
   image: BUNDLE_IMAGE.optional(),
+  /** Set if a node has yet to build the files. The manifest then has a stand-in for the command, or `image` is one. */
   isSource: z.literal(true).optional(),
+  /** Set for the source of an image. */
   bases: z.array(BASE_IMAGE).max(32).optional(),
+  /** Set for a program that a node has built. */
   output: BUNDLE_OUTPUT.optional(),
   files: z.array(z.unknown()),
 })
@@ -241,7 +231,7 @@ function checkLayers(image: BundleImage): void {
 /** Validates file names, counts and sizes. @throws {DeployError} P2P_BUNDLE_INVALID, P2P_BUNDLE_TOO_LARGE, P2P_BUNDLE_ENTRY_FORBIDDEN */
 export async function checkFiles(files: readonly BundleFile[]): Promise<void> {
   if (files.length > BUNDLE_LIMITS.fileCountMax) {
-    throw tooLarge(
+    throw tooLargeError(
       'too-many-files',
       undefined,
       `has ${files.length} files; the limit is ${BUNDLE_LIMITS.fileCountMax}.`,
@@ -251,10 +241,14 @@ export async function checkFiles(files: readonly BundleFile[]): Promise<void> {
   for (const { path, sizeBytes } of files) {
     totalBytes += sizeBytes
     if (sizeBytes > BUNDLE_LIMITS.fileBytesMax) {
-      throw tooLarge('file-too-large', path, `is ${sizeBytes} bytes; the limit is ${BUNDLE_LIMITS.fileBytesMax}.`)
+      throw tooLargeError('file-too-large', path, `is ${sizeBytes} bytes; the limit is ${BUNDLE_LIMITS.fileBytesMax}.`)
     }
     if (totalBytes > BUNDLE_LIMITS.totalBytesMax) {
-      throw tooLarge('total-too-large', undefined, `contains more than ${BUNDLE_LIMITS.totalBytesMax} bytes of files.`)
+      throw tooLargeError(
+        'total-too-large',
+        undefined,
+        `contains more than ${BUNDLE_LIMITS.totalBytesMax} bytes of files.`,
+      )
     }
     if (path === BUNDLE_MANIFEST_NAME) {
       throw bundleError(
@@ -285,8 +279,4 @@ function invalid(reason: string, sentence: string, cause?: unknown): Error {
     sentence,
     cause === undefined ? undefined : { cause },
   )
-}
-
-function tooLarge(reason: string, entry: string | undefined, sentence: string): Error {
-  return bundleError('P2P_BUNDLE_TOO_LARGE', reason, entry, `${sentence} Exclude files that the service does not need.`)
 }

@@ -1,4 +1,4 @@
-import { bundleError } from './bundle-error.ts'
+import { damagedError } from './bundle-error.ts'
 
 /** Reads pieces of known length from a stream of chunks, buffering only one chunk or piece at a time. */
 export class ByteStreamReader {
@@ -51,9 +51,7 @@ export class ByteStreamReader {
   async *stream(length: number, entry: string | undefined): AsyncGenerator<Uint8Array, void, undefined> {
     let left = length
     while (left > 0) {
-      if (await this.isAtEnd()) {
-        throw bundleError('P2P_BUNDLE_DAMAGED', 'truncated', entry, 'is truncated. Fetch or pack it again.')
-      }
+      if (await this.isAtEnd()) throw damagedError('truncated', entry, 'is truncated.')
       const part = this.#chunk.subarray(0, left)
       this.#chunk = this.#chunk.subarray(part.byteLength)
       left -= part.byteLength
@@ -73,5 +71,9 @@ export class ByteStreamReader {
   /** Closes the stream early. */
   async close(): Promise<void> {
     await this.#source.return?.()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 }

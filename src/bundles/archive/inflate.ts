@@ -2,9 +2,10 @@ import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip, gunzip as gunzipOnce } from 'node:zlib'
+import { systemCode } from '../../base/system/system-errors.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
-import { bundleError } from './bundle-error.ts'
+import { damagedError, tooLargeError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 
 const OUTPUT_CHUNK_BYTES = 256 * 1_024
@@ -37,7 +38,7 @@ export async function* inflate(
     await input.closed()
   }
   if (!input.isAtEnd || gunzip.bytesWritten !== input.sizeBytes) {
-    throw bundleError('P2P_BUNDLE_DAMAGED', 'trailing-garbage', undefined, 'has trailing data. Fetch or pack it again.')
+    throw damagedError('trailing-garbage', undefined, 'has trailing data.')
   }
   if (digest !== undefined) input.checkDigest(digest)
 }
@@ -96,8 +97,7 @@ export class MeasuredSource implements AsyncIterable<Uint8Array> {
       for await (const chunk of this.#source) {
         this.sizeBytes += chunk.byteLength
         if (this.sizeBytes > BUNDLE_LIMITS.bundleBytesMax) {
-          const sentence = `is larger than ${BUNDLE_LIMITS.bundleBytesMax} bytes. Exclude files that the service does not need.`
-          throw bundleError('P2P_BUNDLE_TOO_LARGE', 'bundle-too-large', undefined, sentence)
+          throw tooLargeError('bundle-too-large', undefined, `is larger than ${BUNDLE_LIMITS.bundleBytesMax} bytes.`)
         }
         this.#hash.update(chunk)
         yield chunk
@@ -114,9 +114,6 @@ export class MeasuredSource implements AsyncIterable<Uint8Array> {
 
 function inflateError(error: unknown): unknown {
   if (error instanceof DeployError || !(error instanceof Error)) return error
-  const isTruncated = 'code' in error && error.code === 'Z_BUF_ERROR'
-  const sentence = `is not a complete gzip stream (${messageOf(error)}). Fetch or pack it again.`
-  return bundleError('P2P_BUNDLE_DAMAGED', isTruncated ? 'truncated' : 'not-gzip', undefined, sentence, {
-    cause: error,
-  })
+  const reason = systemCode(error) === 'Z_BUF_ERROR' ? 'truncated' : 'not-gzip'
+  return damagedError(reason, undefined, `is not a complete gzip stream (${messageOf(error)}).`, { cause: error })
 }

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers'
 import { DeployError } from '../../base/errors.ts'
 import { isExecutableFile } from '../../platform/os/index.ts'
 import type { ReadableFile } from '../../service/index.ts'
-import { bundleError } from './bundle-error.ts'
+import { invalidFolder } from './bundle-error.ts'
 
 /** A file to be added to a bundle. */
 export interface PackedFile {
@@ -101,11 +101,5 @@ function readSmallFile(absolute: string, path: string, sizeBytes: number): Buffe
 /** Creates the error for a file that changed during packing. @param cause the error from opening the file, if any */
 export function fileChangedError(path: string, cause?: unknown): Error {
   const sentence = 'cannot be read, or changed during packing. Check its permissions and deploy again.'
-  return bundleError(
-    'P2P_BUNDLE_FOLDER_INVALID',
-    'changed',
-    path,
-    sentence,
-    cause === undefined ? undefined : { cause },
-  )
+  return invalidFolder('changed', path, sentence, cause)
 }

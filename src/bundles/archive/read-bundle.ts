@@ -1,9 +1,9 @@
 import { createHash, type Hash, hash as hashOnce } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { TAR_BLOCK_BYTES } from '../../base/binary/tar-block.ts'
+import { TAR_BLOCK_BYTES, paddingOf } from '../../base/binary/tar-block.ts'
 import type { BundleSegment } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
-import { bundleError } from './bundle-error.ts'
+import { bundleError, damagedError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import {
   type BundleFile,
@@ -57,13 +57,9 @@ export async function readBundle(
   source: AsyncIterable<Uint8Array>,
   options: ReadBundleOptions,
 ): Promise<BundleManifest> {
-  const input = new ByteStreamReader(source)
-  try {
-    options.signal.throwIfAborted()
-    return await ((await peekHeader(input)) ? readSegments : readStream)(input.rest(), options)
-  } finally {
-    await input.close()
-  }
+  await using input = new ByteStreamReader(source)
+  options.signal.throwIfAborted()
+  return await ((await peekHeader(input)) ? readSegments : readStream)(input.rest(), options)
 }
 
 function readStream(source: AsyncIterable<Uint8Array>, options: ReadBundleOptions): Promise<BundleManifest> {
@@ -142,20 +138,15 @@ async function readSegments(source: AsyncIterable<Uint8Array>, options: ReadBund
 }
 
 function wrongSegment(): Error {
-  const sentence = 'has a segment that does not match its header. Fetch or pack it again.'
-  return bundleError('P2P_BUNDLE_DAMAGED', 'segment-mismatch', undefined, sentence)
+  return damagedError('segment-mismatch', undefined, 'has a segment that does not match its header.')
 }
 
 async function reading<T>(
   source: AsyncIterable<Uint8Array>,
   read: (reader: ByteStreamReader) => Promise<T>,
 ): Promise<T> {
-  const reader = new ByteStreamReader(source)
-  try {
-    return await read(reader)
-  } finally {
-    await reader.close()
-  }
+  await using reader = new ByteStreamReader(source)
+  return await read(reader)
 }
 
 async function takeHead(reader: ByteStreamReader, options: ReadBundleOptions): Promise<BundleManifest> {
@@ -226,10 +217,8 @@ async function takeFile(
     await onFile(file, hashChunks(reader.stream(file.sizeBytes, file.path), hash))
     sha256 = hash.digest('hex')
   }
-  if (sha256 !== file.sha256) {
-    const sentence = 'does not match its checksum in the manifest. Fetch or pack it again.'
-    throw bundleError('P2P_BUNDLE_DAMAGED', 'content-mismatch', file.path, sentence)
-  }
+  if (sha256 !== file.sha256)
+    throw damagedError('content-mismatch', file.path, 'does not match its checksum in the manifest.')
   await takePadding(reader, file.sizeBytes, file.path)
 }
 
@@ -249,7 +238,7 @@ async function readThrough(_file: BundleFile, content: FileContent): Promise<voi
 
 /** Reads the padding up to the next block, which must be zeros. */
 async function takePadding(reader: ByteStreamReader, sizeBytes: number, entry: string): Promise<void> {
-  const length = -sizeBytes & (TAR_BLOCK_BYTES - 1)
+  const length = paddingOf(sizeBytes)
   const padding = reader.takeBuffered(length) ?? (await reader.take(length, entry))
   if (!isZero(padding)) {
     throw bundleError('P2P_BUNDLE_INVALID', 'padding', entry, 'is followed by non-zero padding.')

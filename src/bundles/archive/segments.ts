@@ -5,7 +5,7 @@
 import { createHash, hash } from 'node:crypto'
 import type { BundleSegment } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
-import { bundleError } from './bundle-error.ts'
+import { damagedError, tooLargeError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import type { BundleFile } from './bundle-manifest.ts'
 import { ByteStreamReader } from './byte-reader.ts'
@@ -63,23 +63,19 @@ export function idOfFiles(files: readonly BundleFile[]): string {
  * @throws {DeployError} P2P_BUNDLE_DAMAGED, P2P_BUNDLE_TOO_LARGE
  */
 export async function listParts(source: AsyncIterable<Uint8Array>): Promise<(ListedSegment | Reference)[]> {
-  const reader = new ByteStreamReader(source)
+  await using reader = new ByteStreamReader(source)
   const parts: (ListedSegment | Reference)[] = []
-  try {
-    let offset = 0
-    for (let part = await peekHeader(reader); part; part = await peekHeader(reader)) {
-      checkSegmentCount(parts.length + 1)
-      const length = 'bundle' in part ? SEGMENT_HEADER_BYTES : part.sizeBytes
-      const digest = createHash('sha256')
-      for await (const bytes of reader.stream(length, undefined)) digest.update(bytes)
-      parts.push('bundle' in part ? part : { ...part, offset, digest: digest.digest('hex') })
-      offset += length
-    }
-    if (parts.length > 0 && !(await reader.isAtEnd())) throw notASegment()
-    return parts
-  } finally {
-    await reader.close()
+  let offset = 0
+  for (let part = await peekHeader(reader); part; part = await peekHeader(reader)) {
+    checkSegmentCount(parts.length + 1)
+    const length = 'bundle' in part ? SEGMENT_HEADER_BYTES : part.sizeBytes
+    const digest = createHash('sha256')
+    for await (const bytes of reader.stream(length, undefined)) digest.update(bytes)
+    parts.push('bundle' in part ? part : { ...part, offset, digest: digest.digest('hex') })
+    offset += length
   }
+  if (parts.length > 0 && !(await reader.isAtEnd())) throw notASegment()
+  return parts
 }
 
 export function isSegment(part: ListedSegment | Reference): part is ListedSegment {
@@ -88,11 +84,9 @@ export function isSegment(part: ListedSegment | Reference): part is ListedSegmen
 
 export function checkSegmentCount(count: number): void {
   if (count <= BUNDLE_LIMITS.segmentCountMax) return
-  const sentence = `has more than ${BUNDLE_LIMITS.segmentCountMax} segments. Exclude files that the service does not need.`
-  throw bundleError('P2P_BUNDLE_TOO_LARGE', 'too-many-segments', undefined, sentence)
+  throw tooLargeError('too-many-segments', undefined, `has more than ${BUNDLE_LIMITS.segmentCountMax} segments.`)
 }
 
 export function notASegment(): Error {
-  const sentence = 'has a missing or corrupted segment. Fetch or pack it again.'
-  return bundleError('P2P_BUNDLE_DAMAGED', 'segment-header', undefined, sentence)
+  return damagedError('segment-header', undefined, 'has a missing or corrupted segment.')
 }

@@ -1,5 +1,5 @@
 import { readField, TAR_FIELDS, type TarField, tarChecksum } from '../../base/binary/tar-block.ts'
-import { bundleError } from './bundle-error.ts'
+import { bundleError, damagedError } from './bundle-error.ts'
 import type { BundleFile, BundleManifest } from './bundle-manifest.ts'
 import { nameFault } from './entry-name.ts'
 
@@ -29,15 +29,11 @@ const KINDS: Readonly<Record<string, readonly [reason: string, sentence: string]
  * @param expected the next file; undefined if the archive should end here
  */
 export function unexpectedEntry(header: Uint8Array, expected: BundleFile | undefined, manifest: BundleManifest): Error {
-  const invalid = (reason: string, entry: string | undefined, sentence: string): Error =>
-    bundleError('P2P_BUNDLE_INVALID', reason, entry, `${sentence} Pack the service again.`)
   if (header.every((byte) => byte === 0))
     return invalid('missing-entry', expected?.path, 'is missing: the archive ends early.')
   const fields = headerFields(header)
-  if (fields.checksum !== tarChecksum(header)) {
-    const sentence = 'has a corrupted header. Fetch or pack it again.'
-    return bundleError('P2P_BUNDLE_DAMAGED', 'header-checksum', expected?.path, sentence)
-  }
+  if (fields.checksum !== tarChecksum(header))
+    return damagedError('header-checksum', expected?.path, 'has a corrupted header.')
   const { path, type } = fields
   const kind = KINDS[type]
   if (kind) return bundleError('P2P_BUNDLE_ENTRY_FORBIDDEN', kind[0], path, `${kind[1]}. Do not use this bundle.`)
@@ -45,7 +41,7 @@ export function unexpectedEntry(header: Uint8Array, expected: BundleFile | undef
   const fault = nameFault(path)
   if (fault)
     return bundleError('P2P_BUNDLE_ENTRY_FORBIDDEN', fault.reason, path, `${fault.sentence}. Do not use this bundle.`)
-  if (path !== expected?.path) return misplacedError(path, expected, manifest, invalid)
+  if (path !== expected?.path) return misplacedError(path, expected, manifest)
   if (fields.sizeBytes !== expected.sizeBytes) {
     return invalid('size-mismatch', path, `does not match the size in the manifest (${expected.sizeBytes} bytes).`)
   }
@@ -59,25 +55,18 @@ export function unexpectedEntry(header: Uint8Array, expected: BundleFile | undef
   )
 }
 
-function misplacedError(
-  path: string,
-  expected: BundleFile | undefined,
-  manifest: BundleManifest,
-  invalid: (reason: string, entry: string, sentence: string) => Error,
-): Error {
+function invalid(reason: string, entry: string | undefined, sentence: string): Error {
+  return bundleError('P2P_BUNDLE_INVALID', reason, entry, `${sentence} Pack the service again.`)
+}
+
+function misplacedError(path: string, expected: BundleFile | undefined, manifest: BundleManifest): Error {
   const isListed = manifest.files.some((file) => file.path === path)
   if (!isListed) return invalid('not-in-manifest', path, 'is not in the manifest.')
   if (!expected || path < expected.path) return invalid('duplicate-entry', path, 'appears twice.')
   return invalid('missing-entry', expected.path, `is missing: found ${JSON.stringify(path)} instead.`)
 }
 
-function headerFields(header: Uint8Array): {
-  path: string
-  type: string
-  mode: number
-  sizeBytes: number
-  checksum: number
-} {
+function headerFields(header: Uint8Array) {
   const text = (field: TarField): string => Buffer.from(readField(header, field), 'latin1').toString()
   const number = (field: TarField): number => Number.parseInt(text(field), 8)
   const prefix = text(TAR_FIELDS.prefix)

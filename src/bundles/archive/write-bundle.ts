@@ -10,7 +10,7 @@ import type { BaseBundle } from '../contract/artifact-uploads.ts'
 import type { BuildCommand, ImageBuild } from '../contract/build.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import { joinChunks } from './join-chunks.ts'
-import { bundleError } from './bundle-error.ts'
+import { bundleError, tooLargeToPackError } from './bundle-error.ts'
 import { BUNDLE_LIMITS } from './bundle-limits.ts'
 import {
   BUNDLE_FORMAT,
@@ -233,14 +233,5 @@ async function writeStream(
 
 function checkSize(sizeBytes: number): void {
   if (sizeBytes <= BUNDLE_LIMITS.bundleBytesMax) return
-  throw tooLarge('bundle-too-large', `is larger than ${BUNDLE_LIMITS.bundleBytesMax} bytes.`)
-}
-
-function tooLarge(reason: string, sentence: string): Error {
-  return bundleError(
-    'P2P_BUNDLE_TOO_LARGE',
-    reason,
-    undefined,
-    `${sentence} Exclude unneeded files with "files" in manifest.json.`,
-  )
+  throw tooLargeToPackError('bundle-too-large', undefined, `is larger than ${BUNDLE_LIMITS.bundleBytesMax} bytes.`)
 }

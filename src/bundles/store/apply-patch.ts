@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { bundleError } from '../archive/bundle-error.ts'
+import { bundleError, tooLargeError } from '../archive/bundle-error.ts'
 import { BUNDLE_LIMITS } from '../archive/bundle-limits.ts'
 import { ByteStreamReader } from '../archive/byte-reader.ts'
 import { isSegment, type ListedSegment, type Reference, SEGMENT_HEADER_BYTES } from '../archive/segments.ts'
@@ -35,8 +35,7 @@ export async function applyPatch(
   if (!base || !references.every(fits)) throw wrongBase('data that is not stored')
   const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0)
   if (sizeBytes > BUNDLE_LIMITS.bundleBytesMax) {
-    const sentence = `is larger than ${BUNDLE_LIMITS.bundleBytesMax} bytes. Exclude files that the service does not need.`
-    throw bundleError('P2P_BUNDLE_TOO_LARGE', 'bundle-too-large', undefined, sentence)
+    throw tooLargeError('bundle-too-large', undefined, `is larger than ${BUNDLE_LIMITS.bundleBytesMax} bytes.`)
   }
   const content = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
     const reader = new ByteStreamReader(patch.content())

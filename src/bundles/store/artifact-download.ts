@@ -26,7 +26,6 @@ export interface DownloadNeeds {
 export interface DownloadTask {
   /** The artifact's size and digest, from a signed source. `diffId` marks a layer. */
   statement: { digest: ArtifactDigest; sizeBytes: number; diffId?: string }
-  stallMs: number
   line: SourceQueue
   signal: AbortSignal
   onProgress: (progress: FetchProgress) => void
@@ -108,10 +107,10 @@ export class ArtifactDownload {
 
   async #take(source: ArtifactSource, writer: ArtifactWriter): Promise<void> {
     const { clock } = this.#needs
-    const { stallMs, signal, onProgress } = this.#task
+    const { signal, onProgress } = this.#task
     const { digest, sizeBytes, offset } = writer
     const { nodeId } = source
-    const chunks = readSource(source, { clock, stallMs, digest, sizeBytes, offset, signal })
+    const chunks = readSource(source, { clock, digest, sizeBytes, offset, signal })
     try {
       for await (const chunk of chunks) {
         await writer.append(chunk)

@@ -7,34 +7,26 @@ import {
   placeInRepository,
   ENTRY_LIST_INPUT,
 } from '../contract/repository-files.ts'
-import type { ImageProgram, Manifest } from '../../service/index.ts'
-import type { BundleKind, BundleManifest, BundleMethod } from '../archive/bundle-manifest.ts'
+import type { ImageProgram } from '../../service/index.ts'
+import type { BundleManifest } from '../archive/bundle-manifest.ts'
 import type { SignedBundle } from '../archive/signed-bundle.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import { parseImageConfig, programIn } from '../image/bundle-image.ts'
 
 /** Bundle metadata, stored next to the bundle so that the bundle need not be opened. */
-export interface ArtifactFacts {
+export interface ArtifactFacts
+  extends Pick<BundleManifest, 'service' | 'version' | 'kind' | 'manifest' | 'methods' | 'isSource' | 'output'> {
   digest: ArtifactDigest
   sizeBytes: number
-  service: string
-  version: string
-  kind: BundleKind
-  /** The service's manifest, including the permissions, secrets and services it requires. */
-  manifest: Manifest
-  /** The service's methods; undefined if they can only be discovered at run time. */
-  methods?: readonly BundleMethod[]
   /** Set for kind `container`. `program` is absent if it was not recorded when the bundle was stored. */
   image?: { platform: string; layers: readonly StoredLayer[]; port?: number | undefined; program?: ImageProgram }
   /** The layers of a source's base images. */
   baseLayers?: readonly StoredLayer[]
-  isSource?: BundleManifest['isSource']
   /** Equal for bundles with the same files, whatever their services' settings. Absent if it was not recorded. */
   contentsId?: string
   /** Set for a source that has the rest of its repository. */
   outer?: RepositoryHashes
-  output?: BundleManifest['output']
   fileCount: number
   /** Total unpacked size of all files. */
   unpackedBytes: number

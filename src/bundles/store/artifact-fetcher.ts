@@ -1,18 +1,15 @@
 import type { NodeVerifier } from '../../base/secrets/credentials.ts'
 import { DeployError } from '../../base/errors.ts'
-import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { SharedTask } from '../../base/async/shared-task.ts'
-import type { Clock } from '../../base/time.ts'
 import { readBundleManifest } from '../archive/read-bundle.ts'
 import { type SignedBundle, verifiedStatement } from '../archive/signed-bundle.ts'
 import type { StoredLayer } from '../contract/artifact-uploads.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
-import { ArtifactDownload, type DownloadTask, type FetchProgress } from './artifact-download.ts'
+import { ArtifactDownload, type DownloadTask, type FetchProgress, type DownloadNeeds } from './artifact-download.ts'
 import type { ArtifactFacts } from './artifact-facts.ts'
 import type { ArtifactSource } from './artifact-source.ts'
-import type { ArtifactStore } from './artifact-store.ts'
 import type { ArtifactWriter } from './artifact-writer.ts'
 import { reusingSource } from './reusing-source.ts'
 import { SourceQueue } from './source-queue.ts'
@@ -25,24 +22,13 @@ export interface FetchOptions {
   onProgress?: (progress: FetchProgress) => void
 }
 
-export interface ArtifactFetcherNeeds {
-  store: ArtifactStore
+export interface ArtifactFetcherNeeds extends DownloadNeeds {
   verifier: NodeVerifier
-  clock: Clock
   random: Random
-  log: Logger
 }
 
-export interface ArtifactFetcherOptions {
-  cluster: string
-  /** Maximum number of concurrent fetches. Defaults to 2, because more would only compete for the same bandwidth. */
-  fetchesMax?: number
-  /** A source is abandoned if it sends almost no data for this long. Defaults to 15 seconds. */
-  stallMs?: number
-}
-
-const FETCHES_MAX_DEFAULT = 2
-const STALL_MS_DEFAULT = 15_000
+/** More concurrent fetches would only compete for the same bandwidth. */
+const FETCHES_MAX = 2
 
 interface Fetch {
   work: SharedTask<unknown>
@@ -60,18 +46,14 @@ interface FetchJob {
 export class ArtifactFetcher {
   readonly #needs: ArtifactFetcherNeeds
   readonly #cluster: string
-  readonly #stallMs: number
-  readonly #slots: Semaphore
+  readonly #slots = new Semaphore(FETCHES_MAX)
   /** Layers have their own slots, so that a large image does not delay the bundles of other services. */
-  readonly #layerSlots: Semaphore
+  readonly #layerSlots = new Semaphore(FETCHES_MAX)
   readonly #fetches = new Map<ArtifactDigest, Fetch>()
 
-  constructor(needs: ArtifactFetcherNeeds, { cluster, fetchesMax, stallMs }: ArtifactFetcherOptions) {
+  constructor(needs: ArtifactFetcherNeeds, { cluster }: { cluster: string }) {
     this.#needs = needs
     this.#cluster = cluster
-    this.#stallMs = stallMs ?? STALL_MS_DEFAULT
-    this.#slots = new Semaphore(fetchesMax ?? FETCHES_MAX_DEFAULT)
-    this.#layerSlots = new Semaphore(fetchesMax ?? FETCHES_MAX_DEFAULT)
   }
 
   /**
@@ -149,7 +131,7 @@ export class ArtifactFetcher {
   }
 
   async #fetch(job: FetchJob, signal: AbortSignal, onProgress: (progress: FetchProgress) => void): Promise<unknown> {
-    const { store, clock, log, random } = this.#needs
+    const { store, random } = this.#needs
     const { statement, sources } = job
     if (store.has(statement.digest)) return store.get(statement.digest)
     const base = statement.service === undefined ? undefined : await baseOf(store, statement.service, signal)
@@ -157,11 +139,8 @@ export class ArtifactFetcher {
     const onReused = (bytes: number): void => void (reusedBytes += bytes)
     const reusing = base && sources.map((source) => reusingSource(source, { store, base, onReused }))
     const line = new SourceQueue(statement.digest, reusing ?? sources, random)
-    const download = new ArtifactDownload(
-      { store, clock, log },
-      { statement, stallMs: this.#stallMs, line, signal, onProgress, reusedBytes: () => reusedBytes },
-    )
-    const writer = await download.run()
+    const task = { statement, line, signal, onProgress, reusedBytes: () => reusedBytes }
+    const writer = await new ArtifactDownload(this.#needs, task).run()
     try {
       return await job.commit(writer, signal)
     } catch (error) {

@@ -34,16 +34,13 @@ export interface ArtifactRepositoryNeeds {
   log: Logger
 }
 
-export interface ArtifactRepositoryOptions {
-  cluster: string
-}
-
 /** Maximum number of concurrent uploads. Each holds an open file. */
 const UPLOADS_MAX = 16
 /** Enough for about 50 apps of 20,000 files, in about 2 MB of memory. */
 const VERIFIED_SEGMENTS_MAX = 16_384
 const IDLE_MS_MAX = 60 * 60 * 1_000
 
+type UploadRequest = Parameters<ArtifactUploads['begin']>[0]
 type Authorise = NonNullable<Parameters<ArtifactUploads['commit']>[1]>
 
 interface Upload {
@@ -81,7 +78,7 @@ export class ArtifactRepository implements ArtifactUploads, Component {
   /** Upload operations in progress. */
   readonly #running = new Set<Promise<unknown>>()
 
-  constructor({ store, signer, clock, log }: ArtifactRepositoryNeeds, { cluster }: ArtifactRepositoryOptions) {
+  constructor({ store, signer, clock, log }: ArtifactRepositoryNeeds, { cluster }: { cluster: string }) {
     this.#store = store
     this.#signer = signer
     this.#clock = clock
@@ -150,13 +147,8 @@ export class ArtifactRepository implements ArtifactUploads, Component {
     return upload && { digest, sizeBytes: upload.writer.sizeBytes, offset: upload.writer.offset }
   }
 
-  async begin({
-    digest,
-    sizeBytes,
-    diffId,
-    project,
-    isZstd,
-  }: Parameters<ArtifactUploads['begin']>[0]): Promise<UploadStatus> {
+  async begin(request: UploadRequest): Promise<UploadStatus> {
+    const { digest, sizeBytes, project } = request
     const existing = await this.status(digest)
     if (existing && !existing.artifact && !existing.layer && existing.sizeBytes !== sizeBytes) {
       throw new DeployError(
@@ -172,9 +164,7 @@ export class ArtifactRepository implements ArtifactUploads, Component {
       this.#requireShare(uploader.project)
       this.#uploaders.set(digest, uploader)
     }
-    return this.#run(() =>
-      this.#begin(digest, sizeBytes, diffId, isZstd === true && isZstdLayer({ digest, diffId })),
-    ).finally(() => uploader && (uploader.isStarting = false))
+    return this.#run(() => this.#begin(request)).finally(() => uploader && (uploader.isStarting = false))
   }
 
   /** @throws {DeployError} P2P_ARTIFACT_BUSY; P2P_ARTIFACT_NO_ROOM */
@@ -328,12 +318,9 @@ export class ArtifactRepository implements ArtifactUploads, Component {
     throw new DeployError('P2P_BUNDLE_INVALID', message, { reason: 'layer-missing', digest })
   }
 
-  async #begin(
-    digest: ArtifactDigest,
-    sizeBytes: number,
-    diffId: string | undefined,
-    isZstd: boolean,
-  ): Promise<UploadStatus> {
+  async #begin(request: UploadRequest): Promise<UploadStatus> {
+    const { digest, sizeBytes, diffId } = request
+    const isZstd = request.isZstd === true && isZstdLayer(request)
     if (this.#uploads.size + this.#pendingStarts >= UPLOADS_MAX) {
       throw new DeployError(
         'P2P_ARTIFACT_BUSY',

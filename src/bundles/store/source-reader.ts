@@ -5,8 +5,9 @@ import type { ArtifactDigest } from '../contract/artifact.ts'
 import { type ArtifactSource, CHUNK_BYTES_MAX } from './artifact-source.ts'
 import { eachUntilAborted } from './until-aborted.ts'
 
-/** A source is abandoned if it sends fewer bytes than this within {@link SourceReaderOptions.stallMs}. That is about 1 KiB/s. */
+/** A source is abandoned if it sends fewer bytes than this within {@link STALL_MS}. That is about 1 KiB/s. */
 const STALL_BYTES = 16 * 1_024
+const STALL_MS = 15_000
 
 /** The reason a source was abandoned. */
 export class SourceFailure extends Error {
@@ -22,7 +23,6 @@ export class SourceFailure extends Error {
 
 export interface SourceReaderOptions {
   clock: Clock
-  stallMs: number
   digest: ArtifactDigest
   sizeBytes: number
   offset: number
@@ -35,15 +35,15 @@ export interface SourceReaderOptions {
  */
 export async function* readSource(
   source: ArtifactSource,
-  { clock, stallMs, digest, sizeBytes, offset, signal }: SourceReaderOptions,
+  { clock, digest, sizeBytes, offset, signal }: SourceReaderOptions,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const left = new AbortController()
   const ended = AbortSignal.any([signal, left.signal])
   let at = offset
   let windowStart = offset
-  const watch = clock.every(stallMs, () => {
+  const watch = clock.every(STALL_MS, () => {
     if (at - windowStart < STALL_BYTES) {
-      left.abort(new Error(`it sent only ${formatBytes(at - windowStart)} in ${stallMs / 1_000} s`))
+      left.abort(new Error(`it sent only ${formatBytes(at - windowStart)} in ${STALL_MS / 1_000} s`))
     }
     windowStart = at
   })

@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { parse } from 'yaml'
 import type { z } from 'zod'
+import { tryOr } from '../../base/try-or.ts'
 import { decodeLoosely } from '../../base/text/text-encoding.ts'
-import { CliError } from '../../base/errors.ts'
+import { CliError, usageError } from '../../base/errors.ts'
 import { DataFile } from '../../config/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -39,7 +40,7 @@ const IMPLIED = /^(ports\.mode="ingress"|\/networks\.ipam\.driver="default"|.*=(
 export async function readComposeFile(cli: CliContext, file: string, ...others: string[]): Promise<ComposeProject> {
   const paths = [file, ...others].map((each) => resolve(cli.workingDirectory, each))
   const missing = [file, ...others].find((each) => !existsSync(resolve(cli.workingDirectory, each)))
-  if (missing !== undefined) throw new CliError('P2P_CLI_USAGE', `Compose file "${missing}" not found. Check the path`)
+  if (missing !== undefined) throw usageError(`Compose file "${missing}" not found. Check the path`)
   const config = await composeConfig(cli, file)
   const files = paths.flatMap((path) => ['--file', path])
   const folder = dirname(paths[0] ?? '')
@@ -93,14 +94,9 @@ async function composeConfig(
 
 /** Returns the file and line of a key, or only its path if it comes from `include` or `extends`. Later files override earlier ones. */
 export function placeInFiles(cli: CliContext, files: readonly string[], path: readonly string[]): string {
-  const placeIn = (file: string): string | undefined => {
-    try {
-      return new DataFile(decodeLoosely(readFileSync(resolve(cli.workingDirectory, file))), file).placeOf(path)
-    } catch {
-      // Compose has tags of its own, such as `!reset`.
-      return undefined
-    }
-  }
+  const read = (file: string) => new DataFile(decodeLoosely(readFileSync(resolve(cli.workingDirectory, file))), file)
+  // Compose has tags of its own, such as `!reset`.
+  const placeIn = (file: string): string | undefined => tryOr(() => read(file).placeOf(path), undefined)
   return files.map(placeIn).findLast(Boolean) ?? path.join('.')
 }
 
@@ -181,5 +177,5 @@ function normalise(value: unknown, parent = ''): unknown {
 
 export function refusal(file: string, problems: readonly string[]): CliError {
   const lines = [...new Set(problems)].map((problem) => `\n  ${plain(problem)}`)
-  return new CliError('P2P_CLI_USAGE', `Cannot deploy ${plain(file)}, so nothing was changed:${lines.join('')}`)
+  return usageError(`Cannot deploy ${plain(file)}, so nothing was changed:${lines.join('')}`)
 }

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { basename, delimiter, dirname, isAbsolute, join, resolve } from 'node:path'
 import { decodeLoosely } from '../../base/text/text-encoding.ts'
 import { envValuesIn } from '../../base/text/env-file.ts'
-import { CliError, P2PError } from '../../base/errors.ts'
+import { P2PError, usageError } from '../../base/errors.ts'
 import { detectService } from '../../builds/detect/detect-service.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -58,8 +58,7 @@ async function refuseProjectFile(cli: CliContext, file: string): Promise<void> {
   if (key === undefined) return
 
   const name = join(dirname(file), `p2p.${basename(file)}`)
-  throw new CliError(
-    'P2P_CLI_USAGE',
+  throw usageError(
     `${file} has the key "${key}" of a project file, but its name makes it a Compose file. Rename it to p2p.yaml, or to ${name}`,
   )
 }

@@ -1,7 +1,7 @@
 /* A repository lacks the `.env` of its Compose file, so a push takes those variables from the project's secrets. */
 import { lstat, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import type { PushVariables } from '../../pushes/contract/repository.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { LOGIN_SECRET } from '../../builds/registry/registry-login.ts'
@@ -40,10 +40,7 @@ export function requireVariables(file: string, variables: PushVariables, warning
   const names = new Set([...warnings.matchAll(/The \\?"(\w+)\\?" variable is not set/g)].map(([, name]) => name))
   if (names.size === 0) return
   const fix = `Store the values with ${importCommand(variables)}. For one that may be empty, write \${NAME:-}`
-  throw new CliError(
-    'P2P_CLI_USAGE',
-    `${plain(file)} uses variables that are not set: ${[...names].join(', ')}. ${fix}`,
-  )
+  throw usageError(`${plain(file)} uses variables that are not set: ${[...names].join(', ')}. ${fix}`)
 }
 
 export function missingFileAdvice(variables: PushVariables): string {

@@ -1,5 +1,5 @@
 /* A host belongs to the project that routes it first. So an environment leaves out the hosts that it inherits, or it could get production's visitors. */
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
 import type { Session } from '../../client/session/connect.ts'
 import { plain } from '../../client/terminal/style.ts'
@@ -34,7 +34,7 @@ export async function reportInheritedHosts(
           `${service} serves ${host}, which ${environment} inherits from production. To keep that host in ${environment}, ${override}. To free it for production, run: p2p hosts remove ${host}`,
       ),
   )
-  if (problems.length > 0) throw new CliError('P2P_CLI_USAGE', problems.map(plain).join('\n'))
+  if (problems.length > 0) throw usageError(problems.map(plain).join('\n'))
 
   for (const { environment, hosts, override } of inherited)
     cli.stderr.write(

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { CliError, messageOf } from '../../base/errors.ts'
+import { messageOf, usageError } from '../../base/errors.ts'
 import { text as sourceText } from '../../builds/detect/project.ts'
 import type { Draft, Proposal } from './proposal.ts'
 
@@ -33,7 +33,7 @@ export function readPlatformFile<T>(
     const [issue] = error instanceof z.ZodError ? error.issues : []
     // A parser's further lines quote the file, which may hold credentials.
     const cause = issue ? `${issue.path.join('.')}: ${issue.message}` : messageOf(error).replace(/:?\n.*/s, '')
-    throw new CliError('P2P_CLI_USAGE', `Cannot read ${file}: ${cause}. Correct or rename it; nothing was written`)
+    throw usageError(`Cannot read ${file}: ${cause}. Correct or rename it; nothing was written`)
   }
 }
 

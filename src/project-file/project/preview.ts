@@ -1,4 +1,4 @@
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { isPreviewName } from '../../pushes/contract/preview-name.ts'
 import { previewNameOf, previewProjectOf } from '../../pushes/contract/previews.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -23,7 +23,7 @@ export async function previewNameFrom(
   text: string,
   flags: Parameters<typeof connect>[1],
 ): Promise<string> {
-  if (text === '') throw new CliError('P2P_CLI_USAGE', "The preview's name is empty. Give it one, such as pr-12")
+  if (text === '') throw usageError("The preview's name is empty. Give it one, such as pr-12")
   const name = previewNameOf(text)
   if (name === text) return name
   if (isPreviewName(text)) {

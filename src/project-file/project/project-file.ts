@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { z } from 'zod'
 import { isProductionName } from '../../base/services/environments.ts'
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import { CliError, messageOf } from '../../base/errors.ts'
+import { CliError, messageOf, usageError } from '../../base/errors.ts'
 import { isRecord } from '../../base/json/parse-json.ts'
 import { DataFile } from '../../config/index.ts'
 import { manifestIssueText } from '../../service/index.ts'
@@ -186,7 +186,7 @@ export function nameInCluster(project: string, key: string, { name }: Pick<Servi
 }
 
 export function fileError(lines: readonly string[]): CliError {
-  return new CliError('P2P_CLI_USAGE', lines.join('\n'))
+  return usageError(lines.join('\n'))
 }
 
 /** Drops `x-` keys, accepts `timeZone` for `time-zone`, and takes variables and labels as they are written: `False` does not become `false`. */

@@ -1,4 +1,4 @@
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import type { UserRole } from '../../base/cluster/identity.ts'
 import type { PackFlags } from '../service/check-options.ts'
 
@@ -23,5 +23,5 @@ export function refuseServiceFlags(flags: ProjectFlags, allowed: readonly string
   const [flag] = Object.entries(flags).find((entry) => !isAccepted(entry)) ?? []
   if (flag === undefined) return
   const written = flag === 'job' ? `no-${flag}` : flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
-  throw new CliError('P2P_CLI_USAGE', `--${written} cannot be used with ${kind}. Configure each service in the file`)
+  throw usageError(`--${written} cannot be used with ${kind}. Configure each service in the file`)
 }

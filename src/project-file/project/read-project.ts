@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
 import { findComposeFiles } from '../compose/find-compose-files.ts'
 import { isComposeFile } from '../service/service-folder.ts'
@@ -21,18 +21,16 @@ export async function readProject(
   flags: ProjectFlags,
 ): Promise<Project | undefined> {
   if (flags.preview !== undefined && flags.environment !== undefined)
-    throw new CliError('P2P_CLI_USAGE', '--preview always applies the environment "preview". Remove --environment')
+    throw usageError('--preview always applies the environment "preview". Remove --environment')
   const file = flags.image === undefined ? projectFileOf(cli, target) : undefined
   if (file !== undefined) return (await import('./file-project.ts')).readFileProject(cli, file, flags)
   const [first, ...others] = flags.image === undefined ? await findComposeFiles(cli, target, flags.merge) : []
   if (first !== undefined)
     return (await import('../compose/compose-project.ts')).readComposeProject(cli, [first, ...others], flags)
-  if (flags.merge) throw new CliError('P2P_CLI_USAGE', '--merge requires a Compose file')
-  if (flags.prune) throw new CliError('P2P_CLI_USAGE', '--prune requires a p2p.yaml or a Compose file')
-  if (flags.environment !== undefined)
-    throw new CliError('P2P_CLI_USAGE', '--environment requires a p2p.yaml or a Compose file')
-  if (flags.preview !== undefined)
-    throw new CliError('P2P_CLI_USAGE', '--preview requires a p2p.yaml or a Compose file')
+  if (flags.merge) throw usageError('--merge requires a Compose file')
+  if (flags.prune) throw usageError('--prune requires a p2p.yaml or a Compose file')
+  if (flags.environment !== undefined) throw usageError('--environment requires a p2p.yaml or a Compose file')
+  if (flags.preview !== undefined) throw usageError('--preview requires a p2p.yaml or a Compose file')
   return undefined
 }
 

@@ -1,5 +1,6 @@
 import { statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import type { ReservedFile } from '../../builds/packing/reserved-files.ts'
 import { wordsOf } from '../../builds/packing/ignored-files.ts'
 import type { Manifest } from '../../service/index.ts'
@@ -38,9 +39,5 @@ function commandsOf({ command, release, exec, health }: ServiceKeys): string[] {
 
 /** Some frameworks run their jobs through the site's own entry point. */
 function isScript(path: string): boolean {
-  try {
-    return statSync(path).isFile() && !/^index\.(php|html)$/.test(basename(path))
-  } catch {
-    return false
-  }
+  return tryOr(() => statSync(path).isFile(), false) && !/^index\.(php|html)$/.test(basename(path))
 }

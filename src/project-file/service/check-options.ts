@@ -81,23 +81,20 @@ export async function checkOptions(
     )
   }
   if (!spec.hosts) return
+  const unroutable = (reason: string): Error =>
+    new SpecError('hosts', `${nameOf('hosts')} cannot route to ${name}, because ${reason}`)
   const isNewJob = spec.once === true || spec.cron !== undefined
   if (isNewJob || (spec.job && (await currentDeployment(session, service))?.job)) {
-    throw new SpecError(
-      'hosts',
-      `${nameOf('hosts')} cannot route to ${name}, because it is a job. Deploy it without ${nameOf('hosts')}${isNewJob ? '' : ', or as a service with --no-job'}`,
+    throw unroutable(
+      `it is a job. Deploy it without ${nameOf('hosts')}${isNewJob ? '' : ', or as a service with --no-job'}`,
     )
   }
   if (manifest.container && !manifest.ports) {
-    throw new SpecError(
-      'hosts',
-      `${nameOf('hosts')} cannot route to ${name}, because it has no port. Use ${nameOf('port')} with the port that the program listens on`,
-    )
+    throw unroutable(`it has no port. Use ${nameOf('port')} with the port that the program listens on`)
   }
   if (manifest.exec && !manifest.ports) {
-    throw new SpecError(
-      'hosts',
-      `${nameOf('hosts')} cannot route to ${name}, because it has no port. Add "ports": { "http": 0 }, "permissions": { "net": true } and "web": {} to manifest.json`,
+    throw unroutable(
+      `it has no port. Add "ports": { "http": 0 }, "permissions": { "net": true } and "web": {} to manifest.json`,
     )
   }
 }

@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs'
 import { resolve } from 'node:path'
-import { CliError, messageOf } from '../../base/errors.ts'
+import { messageOf, usageError } from '../../base/errors.ts'
 import { ENV_FILE_BYTES_MAX } from '../../base/text/env-file.ts'
 import { readStart } from '../../platform/os/index.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -16,5 +16,5 @@ export async function readEnvFile(cli: CliContext, file: string | undefined, des
     throw new SpecError('env-file', `Cannot read ${described}: ${messageOf(error)}`, { cause: error })
   })
   if (!isCut) return bytes
-  throw new CliError('P2P_CLI_USAGE', `${file ?? described} is larger than 1 MiB, so it is probably not an env file`)
+  throw usageError(`${file ?? described} is larger than 1 MiB, so it is probably not an env file`)
 }

@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import type { CliContext } from '../../client/context.ts'
 
 export function isFolder(cli: CliContext, path: string): boolean {
@@ -16,8 +16,7 @@ export function isComposeFile(cli: CliContext, path: string): boolean {
 export function targetOf(target: string | undefined, { image }: { image?: string }): string {
   if ((target === undefined) !== (image === undefined)) return target ?? '.'
   const problem = target === undefined ? 'Missing argument' : `--image cannot be combined with "${target}"`
-  throw new CliError(
-    'P2P_CLI_USAGE',
+  throw usageError(
     `${problem}: specify a folder, a Compose file or --image NAME${target === undefined ? ', or create a p2p.yaml with p2p init --from .' : ''}`,
   )
 }
@@ -25,8 +24,7 @@ export function targetOf(target: string | undefined, { image }: { image?: string
 /** @throws {CliError} P2P_CLI_USAGE */
 export function requireFolder(cli: CliContext, path: string): void {
   if (isFolder(cli, path)) return
-  throw new CliError(
-    'P2P_CLI_USAGE',
+  throw usageError(
     `Directory "${path}" not found. Specify the directory that contains the service's main.ts or manifest.json`,
   )
 }

@@ -22,11 +22,11 @@ interface Stage {
   fetcher: ArtifactFetcher
 }
 
-async function stage(seed: number, options: { fetchesMax?: number } = {}): Promise<Stage> {
+async function stage(seed: number): Promise<Stage> {
   const w = world(seed)
   const store = await w.open()
   const needs = { store, verifier: simulatedVerifier, clock: w.clock, random: w.random, log: silentLogger }
-  return { w, store, fetcher: new ArtifactFetcher(needs, { cluster: CLUSTER, ...options }) }
+  return { w, store, fetcher: new ArtifactFetcher(needs, { cluster: CLUSTER }) }
 }
 
 type Giver = (bundle: TestBundle, offset: number, signal: AbortSignal) => AsyncIterable<Uint8Array>
@@ -292,7 +292,7 @@ test('shares one fetch between callers and cancels it when the last caller abort
 
 test('limits the number of concurrent fetches', async () => {
   const bundles = [1, 2, 3, 4, 5].map((seed) => bundleWith(KIB, seed))
-  const { fetcher, store } = await stage(8, { fetchesMax: 2 })
+  const { fetcher, store } = await stage(8)
   let running = 0
   let runningMax = 0
   const counted: Giver = async function* (bundle, offset) {

@@ -12,7 +12,7 @@ import {
   serverCodeText,
   sourceOfPage,
 } from '../../service/index.ts'
-import { bundleError } from '../../bundles/archive/bundle-error.ts'
+import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { dependenciesOf, readPackageJson, SDK_PACKAGE } from '../packing/installed-packages.ts'
 import { readable } from '../../bundles/archive/packed-file.ts'
 import { selectFiles } from '../packing/service-folder.ts'
@@ -70,7 +70,7 @@ export async function detectService(
   const archive = loneArchive(folder)
   if (archive) return programOf(folder, archive)
   if (Object.keys(raw).length > 0) return { kind: 'described' }
-  throw refusalError('no-service', basename(folder), unrecognisedText(folder))
+  throw invalidFolder('no-service', basename(folder), unrecognisedText(folder))
 }
 
 /** Whether main.ts or main.js exports a service. That takes precedence over a Dockerfile. */
@@ -112,7 +112,7 @@ async function detectWithPage(folder: string, raw: Record<string, unknown>, page
   const code = await findServerCode(Array.from(files.values(), readable), page)
   const found = knownProgram(folder)
   const conflict = (signs: string): Error =>
-    refusalError('site-or-program', basename(folder), `has both ${SITE_PAGE} and ${signs}. ${SITE_OR_PROGRAM}.`)
+    invalidFolder('site-or-program', basename(folder), `has both ${SITE_PAGE} and ${signs}. ${SITE_OR_PROGRAM}.`)
   if (code.length === 0) {
     checkBuilt(folder, page)
     // Only a runnable program conflicts with a static site. This is because a site's build output often includes a package.json that refers to
@@ -138,7 +138,7 @@ async function detectWithPage(folder: string, raw: Record<string, unknown>, page
 
 function programOf(folder: string, found: NonNullable<DetectedProgram>): Detection {
   if (isRunnable(found)) return { kind: 'program', program: found }
-  throw refusalError('not-built', basename(folder), `is ${found.name}. ${found.first}.`)
+  throw invalidFolder('not-built', basename(folder), `is ${found.name}. ${found.first}.`)
 }
 
 /**
@@ -149,10 +149,10 @@ function checkBuilt(folder: string, page: string): void {
   const fix = `${builtSite(folder)?.first ?? 'Build the site (npm run build) and deploy the output folder, such as dist'}.`
   const source = sourceOfPage(page)
   if (source !== undefined)
-    throw refusalError('not-built', SITE_PAGE, `loads ${source}, which browsers cannot run. ${fix}`)
+    throw invalidFolder('not-built', SITE_PAGE, `loads ${source}, which browsers cannot run. ${fix}`)
   const usesVite = /\bvite build\b/.test(String(readPackageJson(folder).scripts?.['build']))
   if (usesVite && /\ssrc=["']?\/src\//.test(page))
-    throw refusalError('not-built', SITE_PAGE, `is the source of a Vite project. ${fix}`)
+    throw invalidFolder('not-built', SITE_PAGE, `is the source of a Vite project. ${fix}`)
 }
 
 const PROJECTS_SHOWN_MAX = 8
@@ -263,7 +263,3 @@ export function releaseNotes(folder: string, release: string | undefined, isInPr
 export const APP_SHELL = /<div id=["']?(root|app)["']?>\s*<\/div>|<app-root[\s>]/
 
 const SERVES_ITSELF = /\.static\((__dirname|['"]\.\/?['"]|process\.cwd\(\))\s*[,)]|static_folder\s*=\s*['"]\.\/?['"]/
-
-function refusalError(reason: string, entry: string, sentence: string): Error {
-  return bundleError('P2P_BUNDLE_FOLDER_INVALID', reason, entry, sentence)
-}

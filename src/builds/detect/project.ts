@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync, type Stats, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import { decodeLoosely } from '../../base/text/text-encoding.ts'
 import type { Manifest } from '../../service/index.ts'
 import { wordsOf } from '../packing/ignored-files.ts'
@@ -36,11 +37,7 @@ export function isRunnable(found: DetectedProgram): found is KnownProgram {
 
 /** Returns the file's stats, or undefined if the path is missing or unreadable. */
 export function statsOf(folder: string, path: string): Stats | undefined {
-  try {
-    return statSync(join(folder, path))
-  } catch {
-    return undefined
-  }
+  return tryOr(() => statSync(join(folder, path)), undefined)
 }
 
 export function has(folder: string, path: string): boolean {
@@ -55,14 +52,9 @@ export function text(folder: string, path: string): string {
 /** Returns the sorted names in a subfolder, excluding hidden files. Returns an empty array if the folder is missing or unreadable. */
 export function names(folder: string, path: string): string[] {
   if (!statsOf(folder, path)?.isDirectory()) return []
-  try {
-    return readdirSync(join(folder, path))
-      .filter((name) => !name.startsWith('.'))
-      .sort()
-  } catch {
-    // A development database's folder often belongs to another user.
-    return []
-  }
+  // A development database's folder often belongs to another user.
+  const all = tryOr(() => readdirSync(join(folder, path)), [])
+  return all.filter((name) => !name.startsWith('.')).sort()
 }
 
 const SEARCHED_ENTRIES_MAX = 5_000

@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, sep } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import { isRecord } from '../../base/json/parse-json.ts'
 
 /** The SDK package, which the node provides to services at run time. `exec` programs must bundle their own copy. */
@@ -89,13 +90,8 @@ export function findPackage(folder: string, name: string, top?: string): string 
 
 /** Returns the names of the packages in `folder`'s own `node_modules`. */
 export function packagesIn(folder: string): string[] {
-  const namesIn = (path: string): string[] => {
-    try {
-      return readdirSync(path).filter((name) => !name.startsWith('.') && isFolder(join(path, name)))
-    } catch {
-      return []
-    }
-  }
+  const namesIn = (path: string): string[] =>
+    tryOr(() => readdirSync(path).filter((name) => !name.startsWith('.') && isFolder(join(path, name))), [])
   const root = join(folder, FOLDER)
   return namesIn(root).flatMap((name) =>
     name.startsWith('@') ? namesIn(join(root, name)).map((scoped) => `${name}/${scoped}`) : [name],

@@ -11,10 +11,9 @@ import { SOURCE_LINK_NAME, type SourceLink } from '../../bundles/contract/source
 import { shellCommand } from '../../platform/os/index.ts'
 import { isWholeSite, type Manifest } from '../../service/index.ts'
 import { procfileRelease } from '../detect/procfile.ts'
-import { writtenManifest } from '../tool/pack-source.ts'
 import { addSecretVariables, type PackOptions } from './pack-bundle.ts'
 import { escapeVariables, type ProjectSettings } from './project-settings.ts'
-import { type FolderService, readService } from './read-service.ts'
+import { type FolderService, readService, writtenManifest } from './read-service.ts'
 
 export type SourceOptions = PackOptions & { name: string; project: ProjectSettings }
 

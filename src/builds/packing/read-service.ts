@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { valid } from 'semver'
+import { systemCode } from '../../base/system/system-errors.ts'
 import { messageOf } from '../../base/errors.ts'
 import { findJsonError, parseJsonText } from '../../base/json/json-text.ts'
 import { decodeUtf8 } from '../../base/text/text-encoding.ts'
@@ -12,7 +13,7 @@ import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { type Detection, detectService, DOCKERFILES, hasPythonService } from '../detect/detect-service.ts'
 import { procfileRelease } from '../detect/procfile.ts'
 import type { KnownProgram } from '../detect/project.ts'
-import { invalidFolder } from './invalid-folder.ts'
+import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { withAssumedPort } from './pack-container.ts'
 import { completeSettings, detectCommand, type ProjectSettings, withSettings } from './project-settings.ts'
 import { versionInPython, versionInSource } from './version-in-source.ts'
@@ -219,13 +220,19 @@ function semanticVersion(text: string): string | undefined {
   return valid(version) === version && version.length <= VERSION_CHARACTERS_MAX ? version : undefined
 }
 
+/** Returns the folder's manifest with the keys of `p2p.yaml`, before anything is detected or validated. */
+export async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {
+  const found = await readJsonFile(folder, 'manifest.json')
+  return { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
+}
+
 /** Reads a file that must contain a JSON object. A missing file counts as an empty object. */
 export async function readJsonFile(folder: string, name: string): Promise<Record<string, unknown>> {
   let bytes: Uint8Array
   try {
     bytes = await readFile(join(folder, name))
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return {}
+    if (systemCode(error) === 'ENOENT') return {}
     throw invalidFolder('unreadable', name, `cannot be read: ${messageOf(error)}.`, error)
   }
   try {

@@ -14,10 +14,10 @@ import { writeFile } from 'node:fs/promises'
 import { dirname, join, posix } from 'node:path'
 import { DeployError } from '../../base/errors.ts'
 import { isAtOrBelow } from '../../base/system/is-within.ts'
-import { isWebAppManifest, type Manifest, PYTHON_PACKAGES } from '../../service/index.ts'
+import { type Manifest, PYTHON_PACKAGES } from '../../service/index.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { type BuiltProgram, packBundle, type PackOptions } from '../packing/pack-bundle.ts'
-import { readJsonFile } from '../packing/read-service.ts'
+import { writtenManifest } from '../packing/read-service.ts'
 import { fileOnDisk, type PackedFile } from '../../bundles/archive/packed-file.ts'
 import { protectPrivateFiles } from '../packing/private-files.ts'
 import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
@@ -82,8 +82,7 @@ async function packDetected(
   options: PackOptions,
 ): Promise<PackedBundle> {
   const { service, project } = settings
-  const found = await readJsonFile(folder, 'manifest.json')
-  const { kind, exec, web } = { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
+  const { kind, exec, web } = await writtenManifest(folder, project)
   const program = knownProgram(folder)
   if ((project.command ?? kind ?? exec ?? web?.files) || isRunnable(program) || hasPythonService(folder))
     return packBundle(folder, output, { ...options, project })

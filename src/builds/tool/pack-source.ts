@@ -4,11 +4,10 @@ import { join, posix, relative } from 'node:path'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
-import { isWebAppManifest, type Manifest } from '../../service/index.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../packing/incomplete-checkout.ts'
 import { addSecretVariables, packBundle, type PackOptions } from '../packing/pack-bundle.ts'
-import { readJsonFile, readService } from '../packing/read-service.ts'
+import { readService, writtenManifest } from '../packing/read-service.ts'
 import { fileOnDisk, generatedFile, type PackedFile } from '../../bundles/archive/packed-file.ts'
 import type { ProjectSettings } from '../packing/project-settings.ts'
 import { applyReserved } from '../packing/reserved-files.ts'
@@ -180,11 +179,6 @@ async function repositoryFilesOf(
   const ofVariables = reserved.filter(({ hasVariables }) => hasVariables).map(({ path }) => path)
   const texts = [install, command, ...Object.values(env)].filter((text) => typeof text === 'string')
   return selectRepositoryFiles(source, { own, texts, excluded: [...excluded, ...ofVariables] })
-}
-
-export async function writtenManifest(folder: string, project: ProjectSettings): Promise<Manifest> {
-  const found = await readJsonFile(folder, 'manifest.json')
-  return { ...(isWebAppManifest(found) ? {} : found), ...project.manifest } as Manifest
 }
 
 /** @throws {DeployError} if nothing would be built */

@@ -24,6 +24,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import { BUILD_NOTE_PREFIX, INNER_FOLDER } from '../../bundles/contract/build.ts'
 import {
   fileListInput,
@@ -213,9 +214,5 @@ function recordsReads(work: string): boolean {
 
 /** The build may have replaced a folder with a file. */
 function statsOf(path: string): Stats | undefined {
-  try {
-    return lstatSync(path)
-  } catch {
-    return undefined
-  }
+  return tryOr(() => lstatSync(path), undefined)
 }

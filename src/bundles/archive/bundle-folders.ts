@@ -4,7 +4,7 @@ import type { NodeVerifier } from '../../base/secrets/credentials.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import { isDiskFull } from '../../base/system/system-errors.ts'
+import { isDiskFull, systemCode } from '../../base/system/system-errors.ts'
 import type { ArtifactDigest } from '../contract/artifact.ts'
 import { type BundleManifest, decodeAcceptedManifest } from './bundle-manifest.ts'
 import { BUNDLE_MANIFEST_NAME } from './exclusions.ts'
@@ -198,7 +198,7 @@ export class BundleFolders implements Component {
     if ((listBytes ?? 0) > MANY_FILES * ENTRY_BYTES) await this.#spares?.discard(folder)
     await this.#files.removeTree(folder + UNFINISHED)
     await this.#files.rename(folder, folder + UNFINISHED).catch((error: unknown) => {
-      if (!isMissing(error)) throw error
+      if (systemCode(error) !== 'ENOENT') throw error
     })
     await this.#files.removeTree(folder + UNFINISHED)
   }
@@ -217,9 +217,5 @@ export class BundleFolders implements Component {
 
 /** Whether the error indicates corrupted files rather than a transient disk error. */
 function isDamage(error: unknown): boolean {
-  return error instanceof DeployError || isMissing(error)
-}
-
-function isMissing(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'ENOENT'
+  return error instanceof DeployError || systemCode(error) === 'ENOENT'
 }

@@ -30,34 +30,10 @@ export interface InstalledArtifact {
 
 /** Progress of a download, or of the unpacking that follows it. */
 export type InstallProgress = FetchProgress | { unpackedFraction: number }
+type OnProgress = (progress: InstallProgress) => void
 
 /** Fetches artifacts and unpacks them into the directories that services run from. */
-export interface ArtifactInstaller {
-  has(digest: ArtifactDigest): boolean
-  /**
-   * Fetches, verifies and unpacks an artifact unless it is already installed. For a container, also fetches the missing layers.
-   * @throws {DeployError} errors from {@link ArtifactFetcher} and {@link BundleFolders}; P2P_BUNDLE_INVALID if the bundle is not a service
-   */
-  ensure(
-    digest: ArtifactDigest,
-    signal: AbortSignal,
-    onProgress?: (progress: InstallProgress) => void,
-  ): Promise<InstalledArtifact>
-  /**
-   * Like {@link ensure}, but also accepts bundles that are not services.
-   * @throws {DeployError} errors from {@link ArtifactFetcher} and {@link BundleFolders}
-   */
-  unpacked(
-    digest: ArtifactDigest,
-    signal: AbortSignal,
-    onProgress?: (progress: InstallProgress) => void,
-  ): Promise<UnpackedBundle>
-  /**
-   * Removes every artifact that `required` does not return.
-   * @param required called before each removal, so that artifacts that became needed in the meantime are retained
-   */
-  keepOnly(required: () => ReadonlySet<ArtifactDigest>): Promise<void>
-}
+export type ArtifactInstaller = ReturnType<typeof createArtifactInstaller>
 
 export interface ArtifactInstallerNeeds {
   store: ArtifactStore
@@ -77,33 +53,30 @@ export interface ArtifactInstallerNeeds {
 
 export interface ArtifactInstallerOptions {
   /**
-   * Whether {@link ArtifactInstaller.keepOnly} may remove stored bundles. False on a coordinator, whose store holds the bundles of the entire
+   * Whether `keepOnly` may remove stored bundles. False on a coordinator, whose store holds the bundles of the entire
    * cluster.
    */
   ownsStore: boolean
 }
 
-export function createArtifactInstaller(
-  needs: ArtifactInstallerNeeds,
-  options: ArtifactInstallerOptions,
-): ArtifactInstaller {
+export function createArtifactInstaller(needs: ArtifactInstallerNeeds, options: ArtifactInstallerOptions) {
   const { store, folders, fetcher, log } = needs
 
   const fetchAndUnpack = async (
     signed: SignedBundle,
     digest: ArtifactDigest,
     signal: AbortSignal,
-    onProgress: ((progress: InstallProgress) => void) | undefined,
+    onProgress: OnProgress | undefined,
   ): Promise<UnpackedBundle> => {
     const trustedDigest = needs.isVouchedFor?.(digest) ? digest : undefined
-    await fetcher.fetch(signed, needs.sourcesOf(digest), { signal, trustedDigest, ...(onProgress && { onProgress }) })
+    await fetcher.fetch(signed, needs.sourcesOf(digest), { signal, trustedDigest, onProgress })
     return folders.unpack(signed, store.read(digest, 0, signal), signal, {
       trustedDigest,
       readAgain: (cancelled) => store.read(digest, 0, cancelled),
       async complete(directory, { service, output }) {
         if (!output) return
         requirePlatform(output)
-        const fetch = { signal, ...(onProgress && { onProgress }) }
+        const fetch = { signal, onProgress }
         if (await needs.early?.moveInto(directory, digest, output.layers)) await fetchLayers(digest, output, fetch)
         else await fetchAndInstall(digest, output, { directory, earlier: newestFolderOf(needs, service) }, fetch)
       },
@@ -136,7 +109,7 @@ export function createArtifactInstaller(
   const ensureUnpacked = async (
     digest: ArtifactDigest,
     signal: AbortSignal,
-    onProgress?: (progress: InstallProgress) => void,
+    onProgress?: OnProgress,
   ): Promise<UnpackedBundle> => {
     const existing = await folders.get(digest)
     if (existing) return existing
@@ -189,19 +162,25 @@ export function createArtifactInstaller(
   }
 
   return {
-    has: (digest) => folders.has(digest) && !store.lacksLayers(digest),
-    async ensure(digest, signal, onProgress) {
+    has: (digest: ArtifactDigest): boolean => folders.has(digest) && !store.lacksLayers(digest),
+    /**
+     * Fetches, verifies and unpacks an artifact unless it is already installed. For a container, also fetches the missing layers.
+     * @throws {DeployError} errors from {@link ArtifactFetcher} and {@link BundleFolders}; P2P_BUNDLE_INVALID if the bundle is not a service
+     */
+    async ensure(digest: ArtifactDigest, signal: AbortSignal, onProgress?: OnProgress): Promise<InstalledArtifact> {
       const bundle = await ensureUnpacked(digest, signal, onProgress)
       const { image } = bundle.manifest
       if (!image) return installed(bundle)
-      await fetchLayers(digest, image, {
-        signal,
-        ...(onProgress && { onProgress }),
-      })
+      await fetchLayers(digest, image, { signal, onProgress })
       return { ...installed(bundle), image: imageOf(digest, image) }
     },
+    /** Like `ensure`, but also accepts bundles that are not services. */
     unpacked: ensureUnpacked,
-    async keepOnly(required) {
+    /**
+     * Removes every artifact that `required` does not return.
+     * @param required called before each removal, so that artifacts that became needed in the meantime are retained
+     */
+    async keepOnly(required: () => ReadonlySet<ArtifactDigest>): Promise<void> {
       // A plan may arrive during a removal, so each candidate is checked again.
       const candidates = new Set(folders.list()).difference(required())
       for (const digest of candidates) if (!required().has(digest)) await folders.remove(digest)

@@ -1,6 +1,6 @@
 import { dirname, resolve } from 'node:path'
 import type { ApiDeployment, ApiDeployRequest } from '../../api/types.ts'
-import { CliError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { isProductionName } from '../../base/services/environments.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
@@ -127,7 +127,7 @@ function nameIn(project: string, environment: string | undefined): string {
   if (environment === undefined) return project
   if (isServiceName(environment)) return `${project}-${environment}`
 
-  throw new CliError('P2P_CLI_USAGE', `Invalid --environment "${plain(environment)}": expected a name such as staging`)
+  throw usageError(`Invalid --environment "${plain(environment)}": expected a name such as staging`)
 }
 
 interface EnvironmentHosts {
@@ -283,7 +283,7 @@ function hostsOf(
       /^(?:([\w.-]+)=)?(.*)$/s.exec(text) ?? []
     if (key === undefined || !routable.includes(key)) {
       const message = `Invalid --host "${text}": expected SERVICE=NAME for a service with "ports" or "expose" (${routable.join(', ') || 'the file has none'})`
-      throw new CliError('P2P_CLI_USAGE', message)
+      throw usageError(message)
     }
     hosts.set(key, [...new Set([...(hosts.get(key) ?? []), host])])
   }

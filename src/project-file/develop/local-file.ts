@@ -3,9 +3,8 @@ import { databaseTitle, serverLabel, serverLabels } from '../../base/services/da
 import { serverOf } from '../../databases/engines/engines.ts'
 import { parseDatabaseKey } from '../project/database-keys.ts'
 import { type ParsedFile, parseProjectFile } from '../project/project-file.ts'
-import { bucketOfS3Key } from '../project/s3-variables.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
-import { localHost, mainHostname, withLocalOrigins } from './local-hosts.ts'
+import { localHost, mainHostname, withLocalAddresses } from './local-hosts.ts'
 
 /** The environment that `p2p dev` applies, if the file has it. `dev` and `development` are often deployed to clusters. */
 export const LOCAL_ENVIRONMENT = 'local'
@@ -53,7 +52,7 @@ export function localFile(written: ParsedFile, machine: LocalMachine): { file: P
   const main = mainHostname(written.services)
 
   const services = Object.entries(written.services).map(([key, original]) => {
-    const keys = { ...original }
+    const keys = withLocalAddresses(original, machine.sitePort, 'http')
     for (const name of CLUSTER_KEYS) {
       if (keys[name] !== undefined) unused.add(name)
       delete keys[name]
@@ -61,11 +60,6 @@ export function localFile(written: ParsedFile, machine: LocalMachine): { file: P
     if (original.count === 0) keys.count = 0
 
     if (keys.hosts !== undefined) keys.hosts = [keys.hosts].flat().map((host) => localHost(host, main))
-    if (keys.env) keys.env = withLocalVariables(keys.env, machine.sitePort)
-    if (typeof keys.build === 'object' && keys.build.env)
-      keys.build = { ...keys.build, env: withLocalVariables(keys.build.env, machine.sitePort) }
-    // Unlike browsers, many programs cannot resolve a name below localhost.
-    if (keys.s3 !== undefined) keys.s3 = `${bucketOfS3Key(keys.s3)}.local`
     if (keys.database !== undefined && !machine.hasEngine)
       keys.database = installedDatabase(key, keys.database, machine, notes)
 
@@ -76,10 +70,6 @@ export function localFile(written: ParsedFile, machine: LocalMachine): { file: P
   if (unused.size > 0) notes.unshift(`These keys apply only to a cluster: ${[...unused].join(', ')}`)
   const { backup: _backup, undo: _undo, ...file } = written
   return { file: { ...file, services: Object.fromEntries(services) }, notes }
-}
-
-function withLocalVariables(env: NonNullable<ServiceKeys['env']>, port: number): ServiceKeys['env'] {
-  return Object.fromEntries(Object.entries(env).map(([name, value]) => [name, withLocalOrigins(String(value), port)]))
 }
 
 /** Falls back to the newest installed version of the same server. */

@@ -1,6 +1,7 @@
 /* Moves a project's hosts below `localhost`, which browsers resolve to this machine without any setup. */
 import { isIP } from 'node:net'
-import type { ProjectFile } from '../project/service-keys.ts'
+import { bucketOfS3Key } from '../project/s3-variables.ts'
+import type { ProjectFile, ServiceKeys } from '../project/service-keys.ts'
 
 export const LOCALHOST = 'localhost'
 
@@ -28,14 +29,19 @@ export function localHost(host: string, main: string | undefined): string {
   return `${label}.${LOCALHOST}${path}`
 }
 
-/** Points `https://{host:KEY}` at the local port, which serves plain HTTP. */
-export function withLocalOrigins(value: string, port: number): string {
-  return value.replaceAll(/\b(http|ws)s?:\/\/(\{host:[\w-]+\})(?!:)/g, `$1://$2:${port}`)
-}
+/** Points `https://{host:KEY}` in a service's variables at the local port, and its S3 client at the bucket's local address. */
+export function withLocalAddresses(original: ServiceKeys, port: number, protocol: 'http' | 'https'): ServiceKeys {
+  const origin = protocol === 'https' ? `$1s://$2:${port}` : `$1://$2:${port}`
+  const local = (value: unknown): string =>
+    String(value).replaceAll(/\b(http|ws)s?:\/\/(\{host:[\w-]+\})(?!:)/g, origin)
+  const localEnv = (env: object) => Object.fromEntries(Object.entries(env).map(([name, value]) => [name, local(value)]))
 
-/** Like {@link withLocalOrigins}, for a local port that serves HTTPS. */
-export function withSecureLocalOrigins(value: string, port: number): string {
-  return value.replaceAll(/\b(http|ws)s?:\/\/(\{host:[\w-]+\})(?!:)/g, `$1s://$2:${port}`)
+  const keys = { ...original }
+  if (keys.env) keys.env = localEnv(keys.env)
+  if (typeof keys.build === 'object' && keys.build.env) keys.build = { ...keys.build, env: localEnv(keys.build.env) }
+  // Only the user's computer can reach the bucket's host, and unlike browsers, many programs cannot resolve a name below localhost.
+  if (keys.s3 !== undefined) keys.s3 = `${bucketOfS3Key(keys.s3)}.local`
+  return keys
 }
 
 function partsOf(host: string): { name: string; path: string } {

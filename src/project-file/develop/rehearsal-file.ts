@@ -2,9 +2,8 @@
 import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
 import type { FileCopy } from '../inheritance/file-inheritance.ts'
 import { type ParsedFile, parseProjectFile } from '../project/project-file.ts'
-import { bucketOfS3Key } from '../project/s3-variables.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
-import { localHost, mainHostname, withSecureLocalOrigins } from './local-hosts.ts'
+import { localHost, mainHostname, withLocalAddresses } from './local-hosts.ts'
 
 const WORKER_HEALTHY_FOR = '3s'
 
@@ -36,7 +35,7 @@ export function rehearsalFile(text: string, path: string, port: number, environm
 
     const rules = (['login', 'rate-limit', 'deny'] as const).filter((name) => keys[name] !== undefined)
     if (rules.length > 0) notes.push(`A rehearsal does not apply these keys of ${key}: ${rules.join(', ')}`)
-    return [key, withLocalAddresses(keys, port)] as const
+    return [key, withShortWatch(withLocalAddresses(keys, port, 'https'))] as const
   })
 
   const hostsOf = (keys: ServiceKeys): string[] => [keys.hosts ?? []].flat().filter((host) => !host.startsWith('*'))
@@ -56,16 +55,7 @@ function rankOf(host: string): number {
   return host.split(/[./]/).length
 }
 
-function withLocalAddresses(original: ServiceKeys, port: number): ServiceKeys {
-  const keys = { ...original }
-  const withPort = (env: NonNullable<ServiceKeys['env']>): ServiceKeys['env'] =>
-    Object.fromEntries(Object.entries(env).map(([name, value]) => [name, withSecureLocalOrigins(String(value), port)]))
-
-  if (keys.env) keys.env = withPort(keys.env)
-  if (typeof keys.build === 'object' && keys.build.env) keys.build = { ...keys.build, env: withPort(keys.build.env) }
-  // Only the user's computer can reach the bucket's host.
-  if (keys.s3 !== undefined) keys.s3 = `${bucketOfS3Key(keys.s3)}.local`
-
+function withShortWatch(keys: ServiceKeys): ServiceKeys {
   const isJob = keys.once === true || keys.cron !== undefined
   if (isJob) return keys
 

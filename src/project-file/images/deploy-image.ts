@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { formatBytes } from '../../base/binary/bytes.ts'
-import { CliError } from '../../base/errors.ts'
+import { CliError, usageError } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { plural } from '../../base/text/plural.ts'
 import type { StoredLayer } from '../../bundles/contract/artifact-uploads.ts'
@@ -206,7 +206,7 @@ async function platformOf(
   }
   const platform = found.length === 1 ? found[0] : found.find((each) => each === current)
   if (platform !== undefined) return platform
-  throw new CliError('P2P_CLI_USAGE', `The nodes have different platforms (${platforms}). Choose one with --platform`)
+  throw usageError(`The nodes have different platforms (${platforms}). Choose one with --platform`)
 }
 
 async function uploadLayers(

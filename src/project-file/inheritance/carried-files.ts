@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { basename, join, relative, resolve, sep } from 'node:path'
+import { tryOr } from '../../base/try-or.ts'
 import { decodeLoosely } from '../../base/text/text-encoding.ts'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
 import { isWithin } from '../../base/system/is-within.ts'
@@ -92,11 +93,7 @@ export function accessInText(file: string, text: string, hosts: KnownHosts): Pro
 
 /** @returns undefined if the text is not YAML or JSON */
 export function parseSettings(text: string): unknown {
-  try {
-    return new DataFile(text, 'settings.yaml').value ?? undefined
-  } catch {
-    return undefined
-  }
+  return tryOr(() => new DataFile(text, 'settings.yaml').value ?? undefined, undefined)
 }
 
 /** Lists the env files in a folder that an app would load by itself. */

@@ -2,6 +2,7 @@
 import { posix } from 'node:path'
 import { parse } from 'yaml'
 import { z } from 'zod'
+import { tryOr } from '../../base/try-or.ts'
 import { shellWord } from '../../base/text/shell-words.ts'
 import { DEVELOPMENT_SERVER, imageLayout } from '../../builds/detect/image-layout.ts'
 import { has, text as sourceText } from '../../builds/detect/project.ts'
@@ -105,11 +106,7 @@ export function composeEvidence(folder: string): ComposeEvidence | undefined {
 }
 
 function servicesIn(text: string): [string, z.infer<typeof SERVICE>][] {
-  try {
-    return Object.entries(FILE.parse(parse(text, { merge: true, logLevel: 'silent' })).services)
-  } catch {
-    return []
-  }
+  return tryOr(() => Object.entries(FILE.parse(parse(text, { merge: true, logLevel: 'silent' })).services), [])
 }
 
 /** @param conditions one for each service that depends on it */

@@ -1,13 +1,11 @@
 /* Turns a service with the key `bucket` into the keys that any other service has. */
-import { codeOf, messageOf } from '../../base/errors.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import { mapStrings, stringsIn } from '../../base/json/nested-strings.ts'
 import { BUCKET_COPIES, BUCKET_DEADLINE_MS, BUCKET_SECRETS, BUCKET_SECRET_DIGITS } from '../../base/services/buckets.ts'
 import type { Session } from '../../client/session/connect.ts'
 import type { Manifest } from '../../service/index.ts'
-import { SpecError } from '../service/spec-keys.ts'
 import { quotaMbOf } from './bucket-keys.ts'
-import { requiredForm, type ServerRequest, singleCopyText } from './database-service.ts'
+import { chosenForm, requiredForm, type ServerRequest } from './database-service.ts'
 import type { ResolvedKeys, ServiceKeys } from './service-keys.ts'
 
 const ORIGIN_PLACEHOLDER = /\{p2p-origin:([\w-]+)\}/g
@@ -74,15 +72,8 @@ export async function askBucketForm(
   const { bucket: access = 'private', copies, quota = '' } = keys
   const options = { access, copies: copies === BUCKET_COPIES ? copies : undefined, quotaMb: quotaMbOf(quota) }
   const body = { ...service, form: requiredForm(keys), ...toSnakeCase({ options, autoCopies }) }
-  const chosen = await session
-    .call('POST /api/projects/{project}/bucket-form', { params: { project }, body })
-    .catch((error: unknown) => {
-      if (codeOf(error) === 'P2P_DEPLOY_REFUSED') throw new SpecError('bucket', messageOf(error), { cause: error })
-      throw error
-    })
-
-  if (chosen.reason !== undefined) note(chosen.reason)
-  if (chosen.single_copy_reason !== undefined) note(singleCopyText(chosen.single_copy_reason))
+  const request = session.call('POST /api/projects/{project}/bucket-form', { params: { project }, body })
+  const chosen = await chosenForm('bucket', request, note)
   if (chosen.origin?.startsWith('http:'))
     note(`its address is ${chosen.origin}, because that host gets no trusted certificate`)
   return chosen

@@ -145,20 +145,25 @@ export async function manifestOf(
     ...(keys.copies === DATABASE_COPIES && { copies: keys.copies }),
   }
   const body = { ...service, kind, version, form, ...toSnakeCase({ options, autoCopies }) }
-  const chosen = await session
-    .call('POST /api/projects/{project}/database-form', { params: { project }, body })
-    .catch((error: unknown) => {
-      if (codeOf(error) === 'P2P_DEPLOY_REFUSED') throw new SpecError('database', messageOf(error), { cause: error })
-      throw error
-    })
-  if (chosen.reason !== undefined) note(chosen.reason)
-  if (chosen.single_copy_reason !== undefined) note(singleCopyText(chosen.single_copy_reason))
-  return chosen.manifest as Manifest
+  const request = session.call('POST /api/projects/{project}/database-form', { params: { project }, body })
+  return (await chosenForm('database', request, note)).manifest as Manifest
 }
 
-/** Says what one copy does not protect. @param reason a clause */
-export function singleCopyText(reason: string): string {
-  return `it gets one copy, because ${reason}. It is down while its machine is. If that machine is lost, only what is in a backup survives`
+/** Awaits the coordinator's choice for a database or a bucket, and tells the user of it. @throws {SpecError} if it is refused */
+export async function chosenForm<Form extends { reason?: string; single_copy_reason?: string }>(
+  key: 'database' | 'bucket',
+  request: Promise<Form>,
+  note: (text: string) => void,
+): Promise<Form> {
+  const chosen = await request.catch((error: unknown) => {
+    throw codeOf(error) === 'P2P_DEPLOY_REFUSED' ? new SpecError(key, messageOf(error), { cause: error }) : error
+  })
+  if (chosen.reason !== undefined) note(chosen.reason)
+  if (chosen.single_copy_reason !== undefined)
+    note(
+      `it gets one copy, because ${chosen.single_copy_reason}. It is down while its machine is. If that machine is lost, only what is in a backup survives`,
+    )
+  return chosen
 }
 
 /** Returns the form of a database or a bucket, if its keys leave no choice. */

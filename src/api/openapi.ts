@@ -18,7 +18,8 @@ import { type App, routeKeyOf, ZOD_COMPILERS } from './server/fastify-app.ts'
 import type { RouteNeeds } from './http-needs.ts'
 import { type OpenApiDocument, withServiceMethods } from './openapi-methods.ts'
 import { CALL_TIMEOUT_MS_MAX, TIMEOUT_HEADER } from './services/rpc-route.ts'
-import { responses } from './server/response-schemas.ts'
+import { noBody } from './server/response-schemas.ts'
+import { routesOf } from './server/routes.ts'
 
 /**
  * Generates the OpenAPI document once from the route definitions.
@@ -110,43 +111,35 @@ const isDescribedOnly = async (): Promise<never> => {
 
 /** Documents the routes that the transport handles without Fastify. */
 function registerFastRoutes(app: App): void {
-  app.route({
-    method: 'GET',
-    url: '/health',
-    schema: {
-      operationId: 'getHealth',
-      summary: 'Get the health of the node and its services',
-      description:
-        'Returns 200 even when the node is degraded, so that one failed service does not make a load balancer stop using the node.',
-      tags: ['cluster'],
-      response: responses({ 200: HEALTH }),
-    },
+  const route = routesOf(app, 'cluster')
+
+  route('GET /health', {
+    operationId: 'getHealth',
+    summary: 'Get the health of the node and its services',
+    description:
+      'Returns 200 even when the node is degraded, so that one failed service does not make a load balancer stop using the node.',
+    response: { 200: HEALTH },
     handler: isDescribedOnly,
   })
-  app.route({
-    method: 'POST',
-    url: '/rpc',
-    schema: {
-      operationId: 'callMethod',
-      summary: 'Call service methods with JSON-RPC 2.0, singly or in a batch',
-      description:
-        'If a request is rejected before the method is called (status 401, 403, 415 or 429), the response contains problem details. Any other request gets a JSON-RPC response, or status 204 if it contained only notifications.',
-      tags: ['services'],
-      querystring: RPC_QUERY,
-      headers: z.object({
-        [TIMEOUT_HEADER]: z
-          .int()
-          .min(1)
-          .max(CALL_TIMEOUT_MS_MAX)
-          .optional()
-          .register(SCHEMA_DOCS, { description: "The caller's timeout" }),
-        traceparent: z.string().optional().register(SCHEMA_DOCS, { description: 'W3C Trace Context' }),
-      }),
-      body: z.unknown(),
-      response: responses({
-        200: z.unknown(),
-        204: z.undefined().register(SCHEMA_DOCS, { description: 'Only notifications were sent' }),
-      }),
+  routesOf(app, 'services')('POST /rpc', {
+    operationId: 'callMethod',
+    summary: 'Call service methods with JSON-RPC 2.0, singly or in a batch',
+    description:
+      'If a request is rejected before the method is called (status 401, 403, 415 or 429), the response contains problem details. Any other request gets a JSON-RPC response, or status 204 if it contained only notifications.',
+    querystring: RPC_QUERY,
+    headers: z.object({
+      [TIMEOUT_HEADER]: z
+        .int()
+        .min(1)
+        .max(CALL_TIMEOUT_MS_MAX)
+        .optional()
+        .register(SCHEMA_DOCS, { description: "The caller's timeout" }),
+      traceparent: z.string().optional().register(SCHEMA_DOCS, { description: 'W3C Trace Context' }),
+    }),
+    body: z.unknown(),
+    response: {
+      200: z.unknown(),
+      204: noBody('Only notifications were sent'),
     },
     handler: isDescribedOnly,
   })

@@ -1,16 +1,15 @@
 import { ACME_CREDENTIALS, CREATED_ACME_CREDENTIAL } from '../../pki/contract/api-schemas.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import type { AcmeAdmin, AcmeCall, AcmeResult } from '../../pki/contract/acme.ts'
 import { RpcError } from '../../base/errors.ts'
 import { coordinatorOnly, coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { CREATE_ACME_CREDENTIAL_BODY } from './requests.ts'
 import { serveAcme } from './serve-acme.ts'
 
-const TAGS = ['acme']
 const JOSE = 'application/jose+json'
 const LOOPBACK = /^127\.|^::1$/
 
@@ -19,15 +18,15 @@ const RESOURCES = {
   '/acme/directory': ['getAcmeDirectorySigned', 'Get the directory with a signed request'],
   '/acme/new-nonce': ['getAcmeNonceSigned', 'Get a nonce with a signed request'],
   '/acme/new-account': ['openAcmeAccount', 'Create an ACME account, using an ACME credential'],
-  '/acme/account/:id': ['updateAcmeAccount', 'Get or update an account'],
-  '/acme/account/:id/orders': ['listAcmeOrders', 'List the orders of an account'],
+  '/acme/account/{id}': ['updateAcmeAccount', 'Get or update an account'],
+  '/acme/account/{id}/orders': ['listAcmeOrders', 'List the orders of an account'],
   '/acme/key-change': ['changeAcmeKey', 'Change the key of an account'],
   '/acme/new-order': ['createAcmeOrder', 'Create an order'],
-  '/acme/order/:id': ['getAcmeOrder', 'Get an order'],
-  '/acme/order/:id/finalize': ['finalizeAcmeOrder', 'Finalize an order with a CSR'],
-  '/acme/authorization/:id/:index': ['getAcmeAuthorization', 'Get or deactivate an authorization'],
-  '/acme/challenge/:id/:index/:type': ['answerAcmeChallenge', 'Ask the server to validate a challenge'],
-  '/acme/certificate/:serial': ['getAcmeCertificate', 'Download a certificate and its chain'],
+  '/acme/order/{id}': ['getAcmeOrder', 'Get an order'],
+  '/acme/order/{id}/finalize': ['finalizeAcmeOrder', 'Finalize an order with a CSR'],
+  '/acme/authorization/{id}/{index}': ['getAcmeAuthorization', 'Get or deactivate an authorization'],
+  '/acme/challenge/{id}/{index}/{type}': ['answerAcmeChallenge', 'Ask the server to validate a challenge'],
+  '/acme/certificate/{serial}': ['getAcmeCertificate', 'Download a certificate and its chain'],
   '/acme/revoke-cert': ['revokeAcmeCertificate', 'Revoke a certificate'],
 } as const
 
@@ -35,6 +34,7 @@ type Serve = (call: AcmeCall, reply: Parameters<typeof closedSignal>[0]) => Prom
 
 /** Routes for standard ACME clients on machines that are not nodes. Served by the leader. The logic is in the ACME server in `pki/`. */
 export function registerAcmeRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'acme')
   const { acme, acmeAdmin, forwardAcme, membership, transport, audit } = needs
   const serve: Serve = (call, reply) => {
     if (acme) return serveAcme({ acme, audit }, call, closedSignal(reply))
@@ -42,20 +42,15 @@ export function registerAcmeRoutes(app: App, needs: RouteNeeds): void {
     throw coordinatorOnly(membership, 'issue certificates')
   }
   registerDirectory(app, serve)
-  for (const [url, [operationId, summary]] of Object.entries(RESOURCES)) {
-    app.route({
-      method: 'POST',
-      url,
-      schema: {
-        operationId,
-        summary,
-        description:
-          'The body is a flattened JWS. Errors are returned as ACME problem documents (RFC 8555 section 6.7).',
-        tags: TAGS,
-        consumes: [JOSE],
-        body: z.unknown(),
-        response: responses({ 200: z.unknown() }),
-      },
+  for (const path of Object.keys(RESOURCES) as (keyof typeof RESOURCES)[]) {
+    const [operationId, summary] = RESOURCES[path]
+    route(`POST ${path}`, {
+      operationId,
+      summary,
+      description: 'The body is a flattened JWS. Errors are returned as ACME problem documents (RFC 8555 section 6.7).',
+      consumes: [JOSE],
+      body: z.unknown(),
+      response: { 200: z.unknown() },
       handler: async (request, reply) => {
         // The protocol requires this media type (RFC 8555 section 6.2). A cross-origin page cannot send it without a CORS preflight request.
         if (request.headers['content-type'] !== JOSE) {
@@ -79,28 +74,20 @@ export function registerAcmeRoutes(app: App, needs: RouteNeeds): void {
 }
 
 function registerDirectory(app: App, serve: Serve): void {
-  app.route({
-    method: 'GET',
-    url: '/acme/directory',
-    schema: {
-      operationId: 'getAcmeDirectory',
-      summary: 'Get the ACME directory (RFC 8555 section 7.1.1)',
-      tags: TAGS,
-      response: responses({ 200: z.record(z.string(), z.unknown()) }),
-    },
+  const route = routesOf(app, 'acme')
+
+  route('GET /acme/directory', {
+    operationId: 'getAcmeDirectory',
+    summary: 'Get the ACME directory (RFC 8555 section 7.1.1)',
+    response: { 200: z.record(z.string(), z.unknown()) },
     handler: async (request, reply) =>
       (await serve({ kind: 'directory', base: baseOf(request) }, reply)).body as Record<string, unknown>,
   })
-  app.route({
-    method: 'GET',
-    url: '/acme/new-nonce',
-    schema: {
-      operationId: 'getAcmeNonce',
-      summary: 'Get a nonce',
-      tags: TAGS,
-      response: responses({
-        204: z.undefined().register(SCHEMA_DOCS, { description: 'The nonce is in the Replay-Nonce header' }),
-      }),
+  route('GET /acme/new-nonce', {
+    operationId: 'getAcmeNonce',
+    summary: 'Get a nonce',
+    response: {
+      204: noBody('The nonce is in the Replay-Nonce header'),
     },
     handler: async (request, reply) => {
       const { headers } = await serve({ kind: 'nonce', base: baseOf(request) }, reply)
@@ -108,44 +95,31 @@ function registerDirectory(app: App, serve: Serve): void {
       return reply.code(request.method === 'HEAD' ? (200 as 204) : 204).send(undefined)
     },
   })
-  app.route({
-    method: 'GET',
-    url: '/acme/renewal-info/:certificate',
-    schema: {
-      operationId: 'getAcmeRenewalInfo',
-      summary: 'Get the suggested renewal window of a certificate (RFC 9773)',
-      tags: TAGS,
-      params: z.object({ certificate: z.string().max(200) }),
-      response: responses({ 200: z.unknown() }),
-    },
+  route('GET /acme/renewal-info/{certificate}', {
+    operationId: 'getAcmeRenewalInfo',
+    summary: 'Get the suggested renewal window of a certificate (RFC 9773)',
+    params: z.object({ certificate: z.string().max(200) }),
+    response: { 200: z.unknown() },
     handler: async (request, reply) =>
       send(reply, await serve({ kind: 'renewal-info', base: baseOf(request), ...request.params }, reply)),
   })
 }
 
 function registerCredentials(app: App, admin: () => AcmeAdmin): void {
-  app.route({
-    method: 'GET',
-    url: '/api/acme/credentials',
-    schema: {
-      operationId: 'listAcmeCredentials',
-      summary: 'List ACME credentials, without their keys',
-      tags: TAGS,
-      response: responses({ 200: ACME_CREDENTIALS }),
-    },
+  const route = routesOf(app, 'acme')
+
+  route('GET /api/acme/credentials', {
+    operationId: 'listAcmeCredentials',
+    summary: 'List ACME credentials, without their keys',
+    response: { 200: ACME_CREDENTIALS },
     handler: async () => ({ credentials: await admin().listCredentials() }),
   })
-  app.route({
-    method: 'POST',
-    url: '/api/acme/credentials',
-    schema: {
-      operationId: 'createAcmeCredential',
-      summary: "Create an ACME credential. The credential's key is shown only in this response",
-      tags: TAGS,
-      body: CREATE_ACME_CREDENTIAL_BODY,
-      response: responses({
-        201: CREATED_ACME_CREDENTIAL,
-      }),
+  route('POST /api/acme/credentials', {
+    operationId: 'createAcmeCredential',
+    summary: "Create an ACME credential. The credential's key is shown only in this response",
+    body: CREATE_ACME_CREDENTIAL_BODY,
+    response: {
+      201: CREATED_ACME_CREDENTIAL,
     },
     handler: async (request, reply) => {
       const { ttl_s: ttlS, ...options } = request.body
@@ -153,16 +127,11 @@ function registerCredentials(app: App, admin: () => AcmeAdmin): void {
       return reply.code(201).send({ ...created, directory: `${baseOf(request)}/acme/directory` })
     },
   })
-  app.route({
-    method: 'DELETE',
-    url: '/api/acme/credentials/:kid',
-    schema: {
-      operationId: 'revokeAcmeCredential',
-      summary: 'Revoke an ACME credential and the accounts created with it',
-      tags: TAGS,
-      params: z.object({ kid: z.string().min(1).max(64) }),
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Revoked' }) }),
-    },
+  route('DELETE /api/acme/credentials/{kid}', {
+    operationId: 'revokeAcmeCredential',
+    summary: 'Revoke an ACME credential and the accounts created with it',
+    params: z.object({ kid: z.string().min(1).max(64) }),
+    response: { 204: noBody('Revoked') },
     handler: async (request, reply) => {
       await admin().revokeCredential(request.params.kid)
       return reply.code(204).send(undefined)

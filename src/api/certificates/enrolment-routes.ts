@@ -9,7 +9,8 @@ import type { Clock } from '../../base/time.ts'
 import type { App } from '../server/fastify-app.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses, bodyOf, HEX_256 } from '../server/response-schemas.ts'
+import { bodyOf, HEX_256 } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 
 /** How long a request waits for approval before it returns `pending`. The node then retries. */
 const APPROVAL_WAIT_MS = 25_000
@@ -19,53 +20,38 @@ const RETRYABLE_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['P2P_PKI_BUS
 
 /** Routes through which a node obtains its certificate. Coordinator only. The logic is in the certificate authority. */
 export function registerEnrolmentRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'joining')
   const { clock, enrolment, membership, transport, audit } = needs
   const authority = coordinatorPart(enrolment, membership, 'issue certificates')
-  const tags = ['joining']
 
-  app.route({
-    method: 'GET',
-    url: '/internal/ca-cert',
-    schema: {
-      operationId: 'getTrust',
-      summary: "Get the cluster's CA certificates",
-      description:
-        'Trust these certificates only after you have verified the fingerprint, either manually or against a join token.',
-      tags,
-      response: responses({
-        200: TRUST,
-      }),
+  route('GET /internal/ca-cert', {
+    operationId: 'getTrust',
+    summary: "Get the cluster's CA certificates",
+    description:
+      'Trust these certificates only after you have verified the fingerprint, either manually or against a join token.',
+    response: {
+      200: TRUST,
     },
     handler: async () => authority().trust(),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/internal/cert-nonce',
-    schema: {
-      operationId: 'createCertificateNonce',
-      summary: 'Create a nonce that is valid for one certificate request on this connection',
-      tags,
-      body: z.object({ client_nonce: z.string().min(16).max(128) }),
-      response: responses({
-        200: CERTIFICATE_NONCE,
-      }),
+  route('POST /internal/cert-nonce', {
+    operationId: 'createCertificateNonce',
+    summary: 'Create a nonce that is valid for one certificate request on this connection',
+    body: z.object({ client_nonce: z.string().min(16).max(128) }),
+    response: {
+      200: CERTIFICATE_NONCE,
     },
     handler: async (request) => authority().nonce(request.body.client_nonce, transport.facts(request.raw)),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/internal/cert-request',
-    schema: {
-      operationId: 'requestCertificate',
-      summary: 'Request a certificate for a CSR',
-      description:
-        'Waits up to 25 s for approval. If the node has not been approved by then, the response has status 202 and the node should retry.',
-      tags,
-      body: CERTIFICATE_REQUEST,
-      response: responses(CERTIFICATE_RESPONSES),
-    },
+  route('POST /internal/cert-request', {
+    operationId: 'requestCertificate',
+    summary: 'Request a certificate for a CSR',
+    description:
+      'Waits up to 25 s for approval. If the node has not been approved by then, the response has status 202 and the node should retry.',
+    body: CERTIFICATE_REQUEST,
+    response: CERTIFICATE_RESPONSES,
     handler: async (request, reply) => {
       using wait = waitFor(clock, reply.raw)
       const connection = transport.facts(request.raw)
@@ -93,20 +79,15 @@ export function registerEnrolmentRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/internal/crl',
-    schema: {
-      operationId: 'getRevocationList',
-      summary: 'Get the certificate revocation list in DER format (RFC 5280)',
-      tags,
-      querystring: z.object({
-        issuer: HEX_256.optional().register(SCHEMA_DOCS, {
-          description: 'Key identifier of the issuing CA. Defaults to the current issuing CA',
-        }),
+  route('GET /internal/crl', {
+    operationId: 'getRevocationList',
+    summary: 'Get the certificate revocation list in DER format (RFC 5280)',
+    querystring: z.object({
+      issuer: HEX_256.optional().register(SCHEMA_DOCS, {
+        description: 'Key identifier of the issuing CA. Defaults to the current issuing CA',
       }),
-      response: responses({ 200: bodyOf('application/pkix-crl', 'The current list') }),
-    },
+    }),
+    response: { 200: bodyOf('application/pkix-crl', 'The current list') },
     handler: async (request, reply) => {
       const der = await authority().crl(request.query.issuer)
       return reply.type('application/pkix-crl').send(Buffer.from(der))

@@ -11,7 +11,6 @@ import {
   PENDING_NODES,
   REVOKED_CERTIFICATES,
 } from '../../pki/contract/api-schemas.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import type { CaRotationAdmin, RevokeOptions, TrustAdmin } from '../../pki/contract/enrolment.ts'
 import { NetworkError, PkiError } from '../../base/errors.ts'
@@ -20,7 +19,8 @@ import type { App } from '../server/fastify-app.ts'
 import { coordinatorAddresses } from '../../base/cluster/coordinator-addresses.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import {
   APPROVE_NODE_BODY,
   BAN_NODE_BODY,
@@ -35,6 +35,7 @@ const ID = z.object({ id: z.string().min(1).max(128) })
 
 /** Routes for nodes, join tokens and the CA. Coordinator only. */
 export function registerTrustRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'trust')
   const { trustAdmin, caRotation, membership } = needs
   const admin = coordinatorPart(trustAdmin, membership, 'manage the certificate authority')
 
@@ -42,16 +43,11 @@ export function registerTrustRoutes(app: App, needs: RouteNeeds): void {
   registerNodeRoutes(app, admin, needs)
   registerTokenRoutes(app, admin, needs)
 
-  app.route({
-    method: 'GET',
-    url: '/api/ca',
-    schema: {
-      operationId: 'getCa',
-      summary: 'Get the certificate authority and the certificates it has issued',
-      tags: ['trust'],
-      response: responses({
-        200: CA,
-      }),
+  route('GET /api/ca', {
+    operationId: 'getCa',
+    summary: 'Get the certificate authority and the certificates it has issued',
+    response: {
+      200: CA,
     },
     handler: async () => admin().describeCa(),
   })
@@ -59,43 +55,28 @@ export function registerTrustRoutes(app: App, needs: RouteNeeds): void {
 
 /** Routes for rotating the CA without downtime (docs/reference/certificates.md). */
 function registerRotationRoutes(app: App, rotation: () => CaRotationAdmin): void {
-  const tags = ['trust']
+  const route = routesOf(app, 'trust')
 
-  app.route({
-    method: 'GET',
-    url: '/api/ca/rotation',
-    schema: {
-      operationId: 'getCaRotation',
-      summary: 'Get the progress of the latest CA rotation, including the nodes that have not caught up yet',
-      tags,
-      response: responses({ 200: LATEST_CA_ROTATION }),
-    },
+  route('GET /api/ca/rotation', {
+    operationId: 'getCaRotation',
+    summary: 'Get the progress of the latest CA rotation, including the nodes that have not caught up yet',
+    response: { 200: LATEST_CA_ROTATION },
     handler: async () => ({ rotation: rotation().status() ?? null }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/ca/rotation',
-    schema: {
-      operationId: 'rotateCa',
-      summary: 'Start rotating the root CA or the issuing CA',
-      tags,
-      body: ROTATE_CA_BODY,
-      response: responses({ 202: CA_ROTATION }),
-    },
+  route('POST /api/ca/rotation', {
+    operationId: 'rotateCa',
+    summary: 'Start rotating the root CA or the issuing CA',
+    body: ROTATE_CA_BODY,
+    response: { 202: CA_ROTATION },
     handler: async (request, reply) => reply.code(202).send(await rotation().begin(request.body.kind)),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/ca/rotation/finish',
-    schema: {
-      operationId: 'finishCaRotation',
-      summary: 'Finish the rotation without waiting for the remaining nodes',
-      tags,
-      body: FINISH_CA_ROTATION_BODY,
-      response: responses({ 202: CA_ROTATION }),
-    },
+  route('POST /api/ca/rotation/finish', {
+    operationId: 'finishCaRotation',
+    summary: 'Finish the rotation without waiting for the remaining nodes',
+    body: FINISH_CA_ROTATION_BODY,
+    response: { 202: CA_ROTATION },
     handler: async (request, reply) =>
       reply.code(202).send(await rotation().finish({ force: request.body?.force ?? false })),
   })
@@ -106,7 +87,7 @@ function registerNodeRoutes(
   admin: () => TrustAdmin,
   { membership, deployments, isCoordinator, coordinators }: RouteNeeds,
 ): void {
-  const tags = ['trust']
+  const route = routesOf(app, 'trust')
   const inUse = (nodeId: string): RevokeOptions => {
     const serialInUse = membership.get(nodeId)?.record.certificateSerial
     return serialInUse === undefined ? {} : { serialInUse }
@@ -117,16 +98,11 @@ function registerNodeRoutes(
     throw new NetworkError('P2P_CLUSTER_REFUSED', message, { node: id })
   }
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/nodes/:id',
-    schema: {
-      operationId: 'removeNode',
-      summary: 'Remove a decommissioned node and revoke its certificates',
-      tags,
-      params: ID,
-      response: responses({ 200: REVOKED_CERTIFICATES }),
-    },
+  route('DELETE /api/nodes/{id}', {
+    operationId: 'removeNode',
+    summary: 'Remove a decommissioned node and revoke its certificates',
+    params: ID,
+    response: { 200: REVOKED_CERTIFICATES },
     handler: async ({ params: { id }, caller }) => {
       if (isCoordinator?.(id) && isOnline(membership.get(id))) {
         const message = `${id} is a coordinator or voter, and still counts towards the quorum. First run: p2p coordinators remove ${id}`
@@ -147,84 +123,54 @@ function registerNodeRoutes(
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/nodes/pending',
-    schema: {
-      operationId: 'listPendingNodes',
-      summary: 'List nodes that are waiting for approval',
-      tags,
-      response: responses({ 200: PENDING_NODES }),
-    },
+  route('GET /api/nodes/pending', {
+    operationId: 'listPendingNodes',
+    summary: 'List nodes that are waiting for approval',
+    response: { 200: PENDING_NODES },
     handler: async () => ({ pending: admin().pending() }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/nodes/:id/approve',
-    schema: {
-      operationId: 'approveNode',
-      summary: 'Approve a pending node by node ID or request ID',
-      tags,
-      params: ID,
-      body: APPROVE_NODE_BODY,
-      response: responses({ 200: PENDING_NODE }),
-    },
+  route('POST /api/nodes/{id}/approve', {
+    operationId: 'approveNode',
+    summary: 'Approve a pending node by node ID or request ID',
+    params: ID,
+    body: APPROVE_NODE_BODY,
+    response: { 200: PENDING_NODE },
     handler: async (request) => admin().approve(request.params.id, request.body?.fingerprint),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/nodes/:id/reject',
-    schema: {
-      operationId: 'rejectNode',
-      summary: 'Reject a pending node',
-      tags,
-      params: ID,
-      response: responses({ 200: PENDING_NODE }),
-    },
+  route('POST /api/nodes/{id}/reject', {
+    operationId: 'rejectNode',
+    summary: 'Reject a pending node',
+    params: ID,
+    response: { 200: PENDING_NODE },
     handler: async (request) => admin().reject(request.params.id),
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/nodes/:id/certificates',
-    schema: {
-      operationId: 'revokeNode',
-      summary: 'Revoke all certificates of a node',
-      tags,
-      params: ID,
-      response: responses({ 200: REVOKED_CERTIFICATES }),
-    },
+  route('DELETE /api/nodes/{id}/certificates', {
+    operationId: 'revokeNode',
+    summary: 'Revoke all certificates of a node',
+    params: ID,
+    response: { 200: REVOKED_CERTIFICATES },
     handler: async ({ params: { id } }) => {
       refuseLeader(id)
       return { revoked: await admin().revokeNode(id, inUse(id)) }
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/nodes/banned',
-    schema: {
-      operationId: 'listBannedNodes',
-      summary: 'List banned nodes',
-      tags,
-      response: responses({ 200: BANNED_NODES }),
-    },
+  route('GET /api/nodes/banned', {
+    operationId: 'listBannedNodes',
+    summary: 'List banned nodes',
+    response: { 200: BANNED_NODES },
     handler: async () => ({ banned: admin().bans() }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/nodes/:id/ban',
-    schema: {
-      operationId: 'banNode',
-      summary: 'Revoke all certificates of a node and ban its name and keys',
-      tags,
-      params: NODE_ID,
-      body: BAN_NODE_BODY,
-      response: responses({ 200: NODE_BAN }),
-    },
+  route('POST /api/nodes/{id}/ban', {
+    operationId: 'banNode',
+    summary: 'Revoke all certificates of a node and ban its name and keys',
+    params: NODE_ID,
+    body: BAN_NODE_BODY,
+    response: { 200: NODE_BAN },
     handler: async (request) => {
       refuseLeader(request.params.id)
       const { fingerprint, reason } = request.body ?? {}
@@ -235,46 +181,31 @@ function registerNodeRoutes(
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/nodes/:id/ban',
-    schema: {
-      operationId: 'unbanNode',
-      summary: 'Lift a ban. The node can then rejoin in the same way as a revoked node',
-      tags,
-      params: NODE_ID,
-      response: responses({ 200: NODE_BAN }),
-    },
+  route('DELETE /api/nodes/{id}/ban', {
+    operationId: 'unbanNode',
+    summary: 'Lift a ban. The node can then rejoin in the same way as a revoked node',
+    params: NODE_ID,
+    response: { 200: NODE_BAN },
     handler: async (request) => admin().unbanNode(request.params.id),
   })
 }
 
 function registerTokenRoutes(app: App, admin: () => TrustAdmin, { membership, machineInstaller }: RouteNeeds): void {
-  const tags = ['trust']
+  const route = routesOf(app, 'trust')
 
-  app.route({
-    method: 'GET',
-    url: '/api/tokens',
-    schema: {
-      operationId: 'listJoinTokens',
-      summary: 'List join tokens that are still valid',
-      tags,
-      response: responses({ 200: JOIN_TOKENS }),
-    },
+  route('GET /api/tokens', {
+    operationId: 'listJoinTokens',
+    summary: 'List join tokens that are still valid',
+    response: { 200: JOIN_TOKENS },
     handler: async () => ({ tokens: await admin().listTokens() }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/tokens',
-    schema: {
-      operationId: 'createJoinToken',
-      summary: 'Create a join token. The token is shown only in this response',
-      tags,
-      body: CREATE_JOIN_TOKEN_BODY,
-      response: responses({
-        201: CREATED_JOIN_TOKEN,
-      }),
+  route('POST /api/tokens', {
+    operationId: 'createJoinToken',
+    summary: 'Create a join token. The token is shown only in this response',
+    body: CREATE_JOIN_TOKEN_BODY,
+    response: {
+      201: CREATED_JOIN_TOKEN,
     },
     handler: async (request, reply) => {
       const { role, uses, ttl_s: ttlS } = request.body
@@ -301,16 +232,11 @@ function registerTokenRoutes(app: App, admin: () => TrustAdmin, { membership, ma
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/tokens/:id',
-    schema: {
-      operationId: 'revokeJoinToken',
-      summary: 'Revoke a join token',
-      tags,
-      params: ID,
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Revoked' }) }),
-    },
+  route('DELETE /api/tokens/{id}', {
+    operationId: 'revokeJoinToken',
+    summary: 'Revoke a join token',
+    params: ID,
+    response: { 204: noBody('Revoked') },
     handler: async (request, reply) => {
       await admin().revokeToken(request.params.id)
       return reply.code(204).send(undefined)

@@ -4,41 +4,32 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { clusterNodes } from './node-view.ts'
 import { addJitter, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { sourcesFor } from '../../access/rights/scoped-sources.ts'
 import { nodeStatus } from './node-status.ts'
 
 /** Routes for the cluster's nodes and this node's status. */
 export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'cluster')
   const { clock, random, membership, feed, watchers } = needs
 
-  app.route({
-    method: 'GET',
-    url: '/health/leader',
-    schema: {
-      operationId: 'getLeaderHealth',
-      summary: 'Check whether this node is the leader. Returns 503 if it is not',
-      tags: ['cluster'],
-      response: responses({ 200: LEADER_HEALTH, 503: LEADER_HEALTH }),
-    },
+  route('GET /health/leader', {
+    operationId: 'getLeaderHealth',
+    summary: 'Check whether this node is the leader. Returns 503 if it is not',
+    response: { 200: LEADER_HEALTH, 503: LEADER_HEALTH },
     handler: async (_request, reply) => {
       const isLeader = needs.isLeading?.() ?? false
       return reply.code(isLeader ? 200 : 503).send({ node_id: membership.self().record.nodeId, is_leader: isLeader })
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/cluster/nodes',
-    schema: {
-      operationId: 'listClusterNodes',
-      summary: "List the cluster's nodes as seen by this node",
-      description:
-        'Every response has an `X-P2P-Index` header. If you pass its value as `index`, the request blocks until the next change or until `wait` elapses. With any other `index`, the request returns immediately.',
-      tags: ['cluster'],
-      querystring: WATCH_QUERY,
-      response: responses({ 200: CLUSTER_NODES }),
-    },
+  route('GET /cluster/nodes', {
+    operationId: 'listClusterNodes',
+    summary: "List the cluster's nodes as seen by this node",
+    description:
+      'Every response has an `X-P2P-Index` header. If you pass its value as `index`, the request blocks until the next change or until `wait` elapses. With any other `index`, the request returns immediately.',
+    querystring: WATCH_QUERY,
+    response: { 200: CLUSTER_NODES },
     handler: async ({ query: { index, wait: waitMs }, caller, rights }, reply) => {
       if (index === feed.index) {
         using _slot = watchers.take(caller)
@@ -49,15 +40,10 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/status',
-    schema: {
-      operationId: 'getStatus',
-      summary: "Get this node's identity, uptime, services, member counts and resource usage",
-      tags: ['cluster'],
-      response: responses({ 200: NODE_STATUS }),
-    },
+  route('GET /api/status', {
+    operationId: 'getStatus',
+    summary: "Get this node's identity, uptime, services, member counts and resource usage",
+    response: { 200: NODE_STATUS },
     handler: async ({ rights }) => nodeStatus(needs, rights),
   })
 }

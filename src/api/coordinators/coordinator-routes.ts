@@ -1,38 +1,27 @@
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { ADD_COORDINATORS_BODY, REMOVE_COORDINATORS_BODY } from './requests.ts'
 import { CHANGED_COORDINATORS, COORDINATORS } from './schemas.ts'
 
-const TAGS = ['cluster']
-
 /** Routes for listing, adding and removing coordinators. Coordinator only. */
 export function registerCoordinatorRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'cluster')
   const admin = coordinatorPart(needs.coordinators, needs.membership, 'manage coordinators')
 
-  app.route({
-    method: 'GET',
-    url: '/api/coordinators',
-    schema: {
-      operationId: 'listCoordinators',
-      summary: 'List the coordinators, the leader and the number of failures that the cluster tolerates',
-      tags: TAGS,
-      response: responses({ 200: COORDINATORS }),
-    },
+  route('GET /api/coordinators', {
+    operationId: 'listCoordinators',
+    summary: 'List the coordinators, the leader and the number of failures that the cluster tolerates',
+    response: { 200: COORDINATORS },
     handler: () => admin().view(),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/coordinators/add',
-    schema: {
-      operationId: 'addCoordinators',
-      summary: 'Promote workers to coordinators. Responds once they can take over',
-      tags: TAGS,
-      body: ADD_COORDINATORS_BODY,
-      response: responses({ 200: CHANGED_COORDINATORS }),
-    },
+  route('POST /api/coordinators/add', {
+    operationId: 'addCoordinators',
+    summary: 'Promote workers to coordinators. Responds once they can take over',
+    body: ADD_COORDINATORS_BODY,
+    response: { 200: CHANGED_COORDINATORS },
     handler: (request) => {
       const { nodes, voters } = request.body
       request.actNote = [...nodes, ...voters.map((nodeId) => `${nodeId} (voter)`)].join(', ')
@@ -40,16 +29,11 @@ export function registerCoordinatorRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/coordinators/remove',
-    schema: {
-      operationId: 'removeCoordinators',
-      summary: 'Demote coordinators to workers',
-      tags: TAGS,
-      body: REMOVE_COORDINATORS_BODY,
-      response: responses({ 200: CHANGED_COORDINATORS }),
-    },
+  route('POST /api/coordinators/remove', {
+    operationId: 'removeCoordinators',
+    summary: 'Demote coordinators to workers',
+    body: REMOVE_COORDINATORS_BODY,
+    response: { 200: CHANGED_COORDINATORS },
     handler: (request) => {
       request.actNote = request.body.nodes.join(', ')
       return admin().remove(request.body)

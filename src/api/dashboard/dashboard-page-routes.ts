@@ -1,4 +1,3 @@
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { DASHBOARD_FILE_NAME, readDashboardFile } from './dashboard-files.ts'
@@ -6,7 +5,8 @@ import { otherLeaderAddress } from '../../base/cluster/coordinator-addresses.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { pagePolicy } from '../server/security-headers.ts'
-import { responses, bodyOf } from '../server/response-schemas.ts'
+import { bodyOf, noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 
 /** The dashboard's Content-Security-Policy, which allows no inline scripts or styles. */
 export const DASHBOARD_POLICY = pagePolicy()
@@ -14,11 +14,12 @@ export const DASHBOARD_POLICY = pagePolicy()
 /** Assets can be cached for a year because their names change with their content. */
 const IMMUTABLE = 'public, max-age=31536000, immutable'
 
-const tags = ['dashboard']
 const SEGMENT = z.string().max(200)
 
 /** Routes for the dashboard page and its assets. These files contain no cluster data; the page loads that data with authenticated requests. */
 export function registerDashboardPageRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'dashboard')
+
   async function sendPage(request: FastifyRequest, reply: FastifyReply): Promise<void> {
     const { membership } = needs
     const leader = membership.self().record.role === 'coordinator' && otherLeaderAddress(membership, request.host)
@@ -37,61 +38,46 @@ export function registerDashboardPageRoutes(app: App, needs: RouteNeeds): void {
     await reply.header('vary', 'accept-encoding').type(file.contentType).send(file.body)
   }
 
-  app.route({
-    method: 'GET',
-    url: '/',
-    schema: {
-      operationId: 'getStart',
-      summary: 'Redirect to the dashboard',
-      tags,
-      response: responses({ 302: z.undefined().register(SCHEMA_DOCS, { description: 'Redirect to /dashboard' }) }),
-    },
+  route('GET /', {
+    operationId: 'getStart',
+    summary: 'Redirect to the dashboard',
+    response: { 302: noBody('Redirect to /dashboard') },
     handler: async (_request, reply) => reply.redirect('/dashboard', 302),
   })
 
   // These URLs all serve the same page, which does its own client-side routing.
   const pages = [
     { url: '/dashboard', operationId: 'getDashboard', params: z.object({}) },
-    { url: '/dashboard/:page', operationId: 'getDashboardPage', params: z.object({ page: SEGMENT }) },
+    { url: '/dashboard/{page}', operationId: 'getDashboardPage', params: z.object({ page: SEGMENT }) },
     {
-      url: '/dashboard/:page/:item',
+      url: '/dashboard/{page}/{item}',
       operationId: 'getDashboardItem',
       params: z.object({ page: SEGMENT, item: SEGMENT }),
     },
     {
-      url: '/dashboard/:page/:item/:tab',
+      url: '/dashboard/{page}/{item}/{tab}',
       operationId: 'getDashboardTab',
       params: z.object({ page: SEGMENT, item: SEGMENT, tab: SEGMENT }),
     },
-  ]
+  ] as const
   for (const { url, operationId, params } of pages) {
-    app.route({
-      method: 'GET',
-      url,
-      schema: {
-        operationId,
-        summary: 'Get the dashboard page',
-        tags,
-        ...(url !== '/dashboard' && { params }),
-        response: responses({
-          200: bodyOf('text/html', 'The page'),
-          302: z.undefined().register(SCHEMA_DOCS, { description: 'On a standby: redirect to the leader' }),
-        }),
+    route(`GET ${url}`, {
+      operationId,
+      summary: 'Get the dashboard page',
+      ...(url !== '/dashboard' && { params }),
+      response: {
+        200: bodyOf('text/html', 'The page'),
+        302: noBody('On a standby: redirect to the leader'),
       },
       handler: sendPage,
     })
   }
 
-  app.route({
-    method: 'GET',
-    url: '/dashboard/assets/:file',
-    schema: {
-      operationId: 'getDashboardAsset',
-      summary: 'Get a dashboard script or stylesheet',
-      tags,
-      params: z.object({ file: z.string().regex(DASHBOARD_FILE_NAME, 'is not a dashboard file') }),
-      response: responses({ 200: bodyOf('text/javascript', 'The file') }),
-    },
+  route('GET /dashboard/assets/{file}', {
+    operationId: 'getDashboardAsset',
+    summary: 'Get a dashboard script or stylesheet',
+    params: z.object({ file: z.string().regex(DASHBOARD_FILE_NAME, 'is not a dashboard file') }),
+    response: { 200: bodyOf('text/javascript', 'The file') },
     handler: async (request, reply) => {
       void reply.header('cache-control', IMMUTABLE)
       try {

@@ -8,7 +8,7 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import { DASHBOARD_METRICS, DASHBOARD_STATS } from '../../telemetry/contract/dashboard-schemas.ts'
 import { HISTORY_POINTS_DEFAULT, type HistoryPoint } from '../../telemetry/contract/machine-metrics.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { GRAPH } from './requests.ts'
 import { sourcesFor } from '../../access/rights/scoped-sources.ts'
 import type { Rights } from '../../access/rights/rights.ts'
@@ -18,35 +18,25 @@ const RESOLUTION =
 
 /** Routes for machine and service metrics. Coordinator only. `/ws/dashboard` streams the same data. */
 export function registerDashboardRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'dashboard')
   const { dashboard, membership } = needs
-  const tags = ['dashboard']
   const source = coordinatorPart(dashboard, membership, 'store cluster metrics')
   const figures = (rights: Rights) => sourcesFor(needs, rights).dashboard ?? source()
   /** As in P2P Core 2, `coordinator` refers to the node that receives the request. */
   const idOf = (node: string): NodeId => (node === 'coordinator' ? membership.self().record.nodeId : node)
 
-  app.route({
-    method: 'GET',
-    url: '/api/dashboard/metrics',
-    schema: {
-      operationId: 'getDashboardMetrics',
-      summary: 'Get the latest machine and service metrics of every node',
-      tags,
-      response: responses({ 200: DASHBOARD_METRICS }),
-    },
+  route('GET /api/dashboard/metrics', {
+    operationId: 'getDashboardMetrics',
+    summary: 'Get the latest machine and service metrics of every node',
+    response: { 200: DASHBOARD_METRICS },
     handler: async ({ rights }) => figures(rights).metrics(),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/dashboard/full-data',
-    schema: {
-      operationId: 'getDashboardData',
-      summary: 'Get the latest metrics and recent history of every node',
-      tags,
-      response: responses({
-        200: DASHBOARD_DATA,
-      }),
+  route('GET /api/dashboard/full-data', {
+    operationId: 'getDashboardData',
+    summary: 'Get the latest metrics and recent history of every node',
+    response: {
+      200: DASHBOARD_DATA,
     },
     handler: async ({ rights }, reply) => {
       const metrics = figures(rights).metrics()
@@ -61,25 +51,20 @@ export function registerDashboardRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/dashboard/history/:node',
-    schema: {
-      operationId: 'getDashboardHistory',
-      summary: 'Get the metric history of a node, oldest first',
-      description: RESOLUTION,
-      tags,
-      params: z.strictObject({
-        node: z
-          .string()
-          .min(1)
-          .max(63)
-          .register(SCHEMA_DOCS, { description: 'Node ID, or `coordinator` for the node that receives the request' }),
-      }),
-      querystring: GRAPH,
-      response: responses({
-        200: NODE_HISTORY,
-      }),
+  route('GET /api/dashboard/history/{node}', {
+    operationId: 'getDashboardHistory',
+    summary: 'Get the metric history of a node, oldest first',
+    description: RESOLUTION,
+    params: z.strictObject({
+      node: z
+        .string()
+        .min(1)
+        .max(63)
+        .register(SCHEMA_DOCS, { description: 'Node ID, or `coordinator` for the node that receives the request' }),
+    }),
+    querystring: GRAPH,
+    response: {
+      200: NODE_HISTORY,
     },
     handler: async ({ params, query: { range, points } }) => {
       const nodeId = idOf(params.node)
@@ -90,19 +75,14 @@ export function registerDashboardRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/dashboard/services/:service/history',
-    schema: {
-      operationId: 'getServiceHistory',
-      summary: 'Get the call and resource usage history of a service across all nodes, oldest first',
-      description: RESOLUTION,
-      tags,
-      params: z.strictObject({ service: z.string().min(1).max(63) }),
-      querystring: GRAPH,
-      response: responses({
-        200: SERVICE_HISTORY,
-      }),
+  route('GET /api/dashboard/services/{service}/history', {
+    operationId: 'getServiceHistory',
+    summary: 'Get the call and resource usage history of a service across all nodes, oldest first',
+    description: RESOLUTION,
+    params: z.strictObject({ service: z.string().min(1).max(63) }),
+    querystring: GRAPH,
+    response: {
+      200: SERVICE_HISTORY,
     },
     handler: async ({ params: { service }, query: { range, points } }) => {
       const history = await source().serviceHistory(service, range, points)
@@ -113,21 +93,16 @@ export function registerDashboardRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/dashboard/hosts/:host/history',
-    schema: {
-      operationId: 'getHostHistory',
-      summary: 'Get the request history of a host across all gateways, oldest first',
-      description: RESOLUTION,
-      tags,
-      params: z.strictObject({
-        host: z.string().min(1).max(1_024).register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }),
-      }),
-      querystring: GRAPH,
-      response: responses({
-        200: HOST_HISTORY,
-      }),
+  route('GET /api/dashboard/hosts/{host}/history', {
+    operationId: 'getHostHistory',
+    summary: 'Get the request history of a host across all gateways, oldest first',
+    description: RESOLUTION,
+    params: z.strictObject({
+      host: z.string().min(1).max(1_024).register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }),
+    }),
+    querystring: GRAPH,
+    response: {
+      200: HOST_HISTORY,
     },
     handler: async ({ params: { host }, query: { range, points } }) => {
       const history = await source().hostHistory(host, range, points)
@@ -135,30 +110,20 @@ export function registerDashboardRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/dashboard/stats',
-    schema: {
-      operationId: 'getDashboardStats',
-      summary: 'Get the number of reporting nodes and how long metrics have been collected',
-      tags,
-      response: responses({ 200: DASHBOARD_STATS }),
-    },
+  route('GET /api/dashboard/stats', {
+    operationId: 'getDashboardStats',
+    summary: 'Get the number of reporting nodes and how long metrics have been collected',
+    response: { 200: DASHBOARD_STATS },
     handler: async ({ rights }) => figures(rights).stats(),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/ws/dashboard',
+  route('GET /ws/dashboard', {
     exposeHeadRoute: false,
-    schema: {
-      operationId: 'watchDashboard',
-      summary: 'Stream live dashboard data over a WebSocket (RFC 6455, HTTP/1.1); coordinator only',
-      description:
-        'Messages are JSON, as described in docs/reference/http.md. A request that does not ask for a WebSocket upgrade gets status 426.',
-      tags,
-      response: responses({}),
-    },
+    operationId: 'watchDashboard',
+    summary: 'Stream live dashboard data over a WebSocket (RFC 6455, HTTP/1.1); coordinator only',
+    description:
+      'Messages are JSON, as described in docs/reference/http.md. A request that does not ask for a WebSocket upgrade gets status 426.',
+    response: {},
     handler: async () => {
       throw new RpcError(
         'P2P_HTTP_UPGRADE_REQUIRED',

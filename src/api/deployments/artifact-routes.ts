@@ -9,7 +9,7 @@ import { DIGEST } from '../../deploy/contract/deployment-schemas.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { BEGIN_UPLOAD_BODY, IMAGES_QUERY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
 import type { Scope } from '../../access/rights/scope.ts'
 import type { Rights } from '../../access/rights/rights.ts'
@@ -20,11 +20,11 @@ const BUNDLE_TYPE = 'application/octet-stream'
 /** Header sent with every upload response (draft-ietf-httpbis-resumable-upload section 4.1). */
 const OFFSET_HEADER = 'upload-offset'
 
-const tags = ['artifacts']
 const PARAMS = z.object({ digest: DIGEST })
 
 /** Routes for service bundles. Coordinator only. Uploads are resumable and sent in consecutive parts. */
 export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'artifacts')
   const uploads = coordinatorPart(needs.artifacts, needs.membership, 'store service bundles')
   const requireOwn = (scope: Scope, service: string): void =>
     scope.requireBundle(service, (needs.deployments?.list([service]).length ?? 0) > 0)
@@ -43,15 +43,10 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
     )
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/artifacts',
-    schema: {
-      operationId: 'listArtifacts',
-      summary: 'List stored bundles, newest first',
-      tags,
-      response: responses({ 200: ARTIFACTS }),
-    },
+  route('GET /api/artifacts', {
+    operationId: 'listArtifacts',
+    summary: 'List stored bundles, newest first',
+    response: { 200: ARTIFACTS },
     handler: async ({ rights }) => {
       const { hasService } = rights.visible()
       const artifacts = await uploads().list()
@@ -59,17 +54,12 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/artifacts/:digest',
-    schema: {
-      operationId: 'getArtifact',
-      summary: 'Get a bundle or the progress of its upload',
-      description: 'HEAD returns only the `Upload-Offset` header.',
-      tags,
-      params: PARAMS,
-      response: responses({ 200: UPLOAD }),
-    },
+  route('GET /api/artifacts/{digest}', {
+    operationId: 'getArtifact',
+    summary: 'Get a bundle or the progress of its upload',
+    description: 'HEAD returns only the `Upload-Offset` header.',
+    params: PARAMS,
+    response: { 200: UPLOAD },
     handler: async ({ params: { digest }, rights }, reply) => {
       const status = await known(digest)
       void reply.header(OFFSET_HEADER, status.offset)
@@ -77,32 +67,22 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/layers',
-    schema: {
-      operationId: 'findLayers',
-      summary: 'Find out which layers of a container image are already stored',
-      description: 'Upload the others with `POST /api/artifacts` and `diff_id`, before the bundle that lists them.',
-      tags,
-      querystring: LAYERS_QUERY,
-      response: responses({ 200: LAYERS }),
-    },
+  route('GET /api/layers', {
+    operationId: 'findLayers',
+    summary: 'Find out which layers of a container image are already stored',
+    description: 'Upload the others with `POST /api/artifacts` and `diff_id`, before the bundle that lists them.',
+    querystring: LAYERS_QUERY,
+    response: { 200: LAYERS },
     handler: async ({ query }) => ({ layers: toSnakeCase(uploads().findLayers(query.diff_ids.split(','))) }),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/images',
-    schema: {
-      operationId: 'listDeployedImages',
-      summary: "List the images that a service, or a project's services, are deployed with",
-      description:
-        'A deploy keeps them until `--pull`. The base images of builds on nodes are included. Built images, and services that the caller may not deploy, are omitted.',
-      tags,
-      querystring: IMAGES_QUERY,
-      response: responses({ 200: DEPLOYED_IMAGES }),
-    },
+  route('GET /api/images', {
+    operationId: 'listDeployedImages',
+    summary: "List the images that a service, or a project's services, are deployed with",
+    description:
+      'A deploy keeps them until `--pull`. The base images of builds on nodes are included. Built images, and services that the caller may not deploy, are omitted.',
+    querystring: IMAGES_QUERY,
+    response: { 200: DEPLOYED_IMAGES },
     handler: async ({ query, rights }) => {
       const store = uploads()
       const { hasService } = rights.own()
@@ -120,17 +100,12 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/segments',
-    schema: {
-      operationId: 'findSegments',
-      summary: "List the segments of a service's newest bundle",
-      description: 'The next version can then be uploaded as a patch, which refers to the segments that are unchanged.',
-      tags,
-      querystring: SEGMENTS_QUERY,
-      response: responses({ 200: SEGMENTS }),
-    },
+  route('GET /api/segments', {
+    operationId: 'findSegments',
+    summary: "List the segments of a service's newest bundle",
+    description: 'The next version can then be uploaded as a patch, which refers to the segments that are unchanged.',
+    querystring: SEGMENTS_QUERY,
+    response: { 200: SEGMENTS },
     handler: async ({ query, rights }) => {
       requireOwn(rights.own(), query.service)
       const base = await uploads().findBase(query.service)
@@ -138,18 +113,13 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/artifacts',
-    schema: {
-      operationId: 'beginUpload',
-      summary: 'Start or resume a bundle upload',
-      description:
-        'If the bundle already exists, the response has status 200 and includes `artifact`. Otherwise the status is 201, and you should send the bytes from `offset` onwards with `PUT /api/artifacts/{digest}`, in one or more parts.',
-      tags,
-      body: BEGIN_UPLOAD_BODY,
-      response: responses({ 200: UPLOAD, 201: UPLOAD }),
-    },
+  route('POST /api/artifacts', {
+    operationId: 'beginUpload',
+    summary: 'Start or resume a bundle upload',
+    description:
+      'If the bundle already exists, the response has status 200 and includes `artifact`. Otherwise the status is 201, and you should send the bytes from `offset` onwards with `PUT /api/artifacts/{digest}`, in one or more parts.',
+    body: BEGIN_UPLOAD_BODY,
+    response: { 200: UPLOAD, 201: UPLOAD },
     handler: async ({ body: { digest, size_bytes: sizeBytes, diff_id: diffId }, rights }, reply) => {
       const status = await uploads().begin({ digest, sizeBytes, ...(diffId && { diffId }), ...uploaderOf(rights) })
       void reply.header(OFFSET_HEADER, status.offset)
@@ -163,18 +133,13 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
     const scope: App = plugin.withTypeProvider<ZodTypeProvider>()
     scope.removeAllContentTypeParsers()
     scope.addContentTypeParser(BUNDLE_TYPE, (_request, payload, done) => done(null, payload))
-    scope.route({
-      method: 'PUT',
-      url: '/api/artifacts/:digest',
-      schema: {
-        operationId: 'uploadPart',
-        summary: 'Upload part of a bundle; the bundle is verified after the last part',
-        description: `Send the body as \`${BUNDLE_TYPE}\`. If the connection drops, the bytes received so far are kept, so you can query the offset and resume. Once all bytes are uploaded, sending an empty part verifies the bundle again.`,
-        tags,
-        params: PARAMS,
-        querystring: UPLOAD_PART_QUERY,
-        response: responses({ 200: UPLOAD }),
-      },
+    routesOf(scope, 'artifacts')('PUT /api/artifacts/{digest}', {
+      operationId: 'uploadPart',
+      summary: 'Upload part of a bundle; the bundle is verified after the last part',
+      description: `Send the body as \`${BUNDLE_TYPE}\`. If the connection drops, the bytes received so far are kept, so you can query the offset and resume. Once all bytes are uploaded, sending an empty part verifies the bundle again.`,
+      params: PARAMS,
+      querystring: UPLOAD_PART_QUERY,
+      response: { 200: UPLOAD },
       handler: async (request, reply) => {
         const { digest } = request.params
         await known(digest)

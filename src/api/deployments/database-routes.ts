@@ -16,7 +16,7 @@ import { COMMAND_EVENT, COMMAND_SECONDS_MAX } from '../../deploy/contract/servic
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { streamTransfer } from '../services/data-routes.ts'
 import { recordedCommand, streamCommand } from '../services/exec-route.ts'
 import {
@@ -32,13 +32,14 @@ import {
 import { BUCKET_FORM, BUCKET_FORM_REQUEST } from '../../buckets/contract/bucket-form.ts'
 import type { Rights } from '../../access/rights/rights.ts'
 
+const PARAMS = z.object({ service: SERVICE_NAME })
 const ONLY_STARTS = 'This starts the change. `replication` in `GET /api/deployments/{service}` shows its progress.'
 const AS_EXEC = 'The response has the format of `POST /services/{name}/exec`'
 
 /** Routes for the services with the key `database`, and for the form of a bucket. Coordinator only. */
 export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const databases = coordinatorPart(needs.databases, needs.membership, 'manage databases')
-  const shared = { tags: ['deployments'], params: z.object({ service: SERVICE_NAME }) }
   const bucketFormOf = coordinatorPart(needs.bucketFormOf, needs.membership, 'manage buckets')
 
   /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller may not deploy the service */
@@ -48,17 +49,12 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     return rights.own().hasProject(project) ? project : undefined
   }
 
-  app.route({
-    method: 'POST',
-    url: '/api/projects/:project/database-form',
-    schema: {
-      ...shared,
-      operationId: 'getDatabaseForm',
-      summary: 'Ask how a database runs: as a container or as the installed server, and with which manifest',
-      params: z.object({ project: PROJECT_NAME }),
-      body: DATABASE_FORM_REQUEST,
-      response: responses({ 200: DATABASE_FORM }),
-    },
+  route('POST /api/projects/{project}/database-form', {
+    operationId: 'getDatabaseForm',
+    summary: 'Ask how a database runs: as a container or as the installed server, and with which manifest',
+    params: z.object({ project: PROJECT_NAME }),
+    body: DATABASE_FORM_REQUEST,
+    response: { 200: DATABASE_FORM },
     handler: async ({ body, params, rights }) => {
       const project = projectForLimits(rights, params.project, body.service)
       const { singleCopyReason, ...chosen } = databases().formOf(toCamelCase(body), project)
@@ -66,17 +62,12 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/projects/:project/bucket-form',
-    schema: {
-      ...shared,
-      operationId: 'getBucketForm',
-      summary: 'Ask how a bucket runs: as a container or as the installed server, and with which manifest',
-      params: z.object({ project: PROJECT_NAME }),
-      body: BUCKET_FORM_REQUEST,
-      response: responses({ 200: BUCKET_FORM }),
-    },
+  route('POST /api/projects/{project}/bucket-form', {
+    operationId: 'getBucketForm',
+    summary: 'Ask how a bucket runs: as a container or as the installed server, and with which manifest',
+    params: z.object({ project: PROJECT_NAME }),
+    body: BUCKET_FORM_REQUEST,
+    response: { 200: BUCKET_FORM },
     handler: async ({ body, params, rights }) => {
       const project = projectForLimits(rights, params.project, body.service)
       const { singleCopyReason, ...chosen } = bucketFormOf()(toCamelCase(body), project)
@@ -85,40 +76,27 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/database-versions',
-    schema: {
-      tags: shared.tags,
-      operationId: 'listDatabaseVersions',
-      summary: 'List the versions for new databases: the usual ones, or else those that are installed',
-      response: responses({ 200: DATABASE_VERSIONS }),
-    },
+  route('GET /api/database-versions', {
+    operationId: 'listDatabaseVersions',
+    summary: 'List the versions for new databases: the usual ones, or else those that are installed',
+    response: { 200: DATABASE_VERSIONS },
     handler: async () => ({ versions: databases().suggestedVersions() }),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/databases/:service',
-    schema: {
-      ...shared,
-      operationId: 'getDatabase',
-      summary: 'Ask a database for its version, size and connections',
-      response: responses({ 200: DATABASE_FACTS }),
-    },
+  route('GET /api/databases/{service}', {
+    operationId: 'getDatabase',
+    summary: 'Ask a database for its version, size and connections',
+    params: PARAMS,
+    response: { 200: DATABASE_FACTS },
     handler: async ({ params }) => toSnakeCase(await databases().facts(params.service)),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/databases/:service/activity',
-    schema: {
-      ...shared,
-      operationId: 'getDatabaseActivity',
-      summary: 'Ask PostgreSQL for its sessions, locks, costliest queries and largest tables',
-      querystring: ACTIVITY_QUERY,
-      response: responses({ 200: DATABASE_ACTIVITY }),
-    },
+  route('GET /api/databases/{service}/activity', {
+    operationId: 'getDatabaseActivity',
+    summary: 'Ask PostgreSQL for its sessions, locks, costliest queries and largest tables',
+    params: PARAMS,
+    querystring: ACTIVITY_QUERY,
+    response: { 200: DATABASE_ACTIVITY },
     handler: async ({ params: { service }, query, rights }) => {
       const values = query.values === 'true'
       if (values && !rights.may('POST /api/databases/{service}/shell', service)) {
@@ -130,58 +108,41 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/databases/:service/sessions/:session',
-    schema: {
-      ...shared,
-      operationId: 'endDatabaseSession',
-      summary: 'End a session of PostgreSQL, which rolls its transaction back',
-      params: shared.params.extend({ session: SESSION_ID }),
-      response: responses({ 200: ENDED_SESSION }),
-    },
+  route('DELETE /api/databases/{service}/sessions/{session}', {
+    operationId: 'endDatabaseSession',
+    summary: 'End a session of PostgreSQL, which rolls its transaction back',
+    params: PARAMS.extend({ session: SESSION_ID }),
+    response: { 200: ENDED_SESSION },
     handler: async ({ params }) => ({
       was_open: await databases().activity.endSession(params.service, params.session),
     }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/url',
-    schema: {
-      ...shared,
-      operationId: 'revealDatabaseUrl',
-      summary: 'Get the URL of a database at a forwarded port, with the password of its apps',
-      body: DATABASE_URL_BODY,
-      response: responses({ 200: DATABASE_URL }),
-    },
+  route('POST /api/databases/{service}/url', {
+    operationId: 'revealDatabaseUrl',
+    summary: 'Get the URL of a database at a forwarded port, with the password of its apps',
+    params: PARAMS,
+    body: DATABASE_URL_BODY,
+    response: { 200: DATABASE_URL },
     handler: async ({ params, body }) => databases().url(params.service, body.port),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/rotate',
-    schema: {
-      ...shared,
-      operationId: 'rotateDatabasePassword',
-      summary: "Change the password of a database's apps, and restart them",
-      response: responses({ 202: OPERATION }),
-    },
+  route('POST /api/databases/{service}/rotate', {
+    operationId: 'rotateDatabasePassword',
+    summary: "Change the password of a database's apps, and restart them",
+    params: PARAMS,
+    response: { 202: OPERATION },
     handler: async ({ params, caller }, reply) =>
       reply.code(202).send(toSnakeCase(await databases().rotate(params.service, principalLabel(caller)))),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/shell',
-    schema: {
-      ...shared,
-      operationId: 'openDatabaseShell',
-      summary: "Run a database's own client",
-      description: `${AS_EXEC}.`,
-      body: DATABASE_SHELL_BODY,
-      response: responses({ 200: COMMAND_EVENT }),
-    },
+  route('POST /api/databases/{service}/shell', {
+    operationId: 'openDatabaseShell',
+    summary: "Run a database's own client",
+    description: `${AS_EXEC}.`,
+    params: PARAMS,
+    body: DATABASE_SHELL_BODY,
+    response: { 200: COMMAND_EVENT },
     handler: async (request, reply) => {
       const { service } = request.params
       const { args, is_admin: isAdmin, attach } = request.body
@@ -195,16 +156,12 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/reindex',
-    schema: {
-      ...shared,
-      operationId: 'reindexDatabase',
-      summary: 'Rebuild the indexes of PostgreSQL whose collations have changed, and record the new versions',
-      description: `${AS_EXEC}.`,
-      response: responses({ 200: COMMAND_EVENT }),
-    },
+  route('POST /api/databases/{service}/reindex', {
+    operationId: 'reindexDatabase',
+    summary: 'Rebuild the indexes of PostgreSQL whose collations have changed, and record the new versions',
+    description: `${AS_EXEC}.`,
+    params: PARAMS,
+    response: { 200: COMMAND_EVENT },
     handler: async (request, reply) => {
       const { service } = request.params
       const command = { command: databases().reindexCommand(service), timeout_seconds: COMMAND_SECONDS_MAX }
@@ -212,17 +169,13 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/import',
-    schema: {
-      ...shared,
-      operationId: 'importDatabase',
-      summary: 'Replace the contents of a database with a dump, and keep the previous ones',
-      description: `${AS_EXEC}. Send the dump, which may be gzipped, as the input of the returned \`run\`.`,
-      body: DATABASE_IMPORT_BODY,
-      response: responses({ 200: COMMAND_EVENT }),
-    },
+  route('POST /api/databases/{service}/import', {
+    operationId: 'importDatabase',
+    summary: 'Replace the contents of a database with a dump, and keep the previous ones',
+    description: `${AS_EXEC}. Send the dump, which may be gzipped, as the input of the returned \`run\`.`,
+    params: PARAMS,
+    body: DATABASE_IMPORT_BODY,
+    response: { 200: COMMAND_EVENT },
     handler: async (request, reply) => {
       const { service } = request.params
       const transfer = { service, direction: 'import', dump: request.body } as const
@@ -230,17 +183,13 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/export',
-    schema: {
-      ...shared,
-      operationId: 'exportDatabase',
-      summary: 'Dump a database while it runs',
-      description: `${AS_EXEC}. \`stdout\` carries the dump, which is complete only if \`exit_code\` is 0.`,
-      body: DATABASE_EXPORT_BODY,
-      response: responses({ 200: COMMAND_EVENT }),
-    },
+  route('POST /api/databases/{service}/export', {
+    operationId: 'exportDatabase',
+    summary: 'Dump a database while it runs',
+    description: `${AS_EXEC}. \`stdout\` carries the dump, which is complete only if \`exit_code\` is 0.`,
+    params: PARAMS,
+    body: DATABASE_EXPORT_BODY,
+    response: { 200: COMMAND_EVENT },
     handler: async (request, reply) => {
       const { service } = request.params
       const transfer = { service, direction: 'export', dump: request.body } as const
@@ -248,51 +197,39 @@ export function registerDatabaseRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/switchover',
-    schema: {
-      ...shared,
-      operationId: 'switchDatabaseOver',
-      summary: 'Make a standby of a database its primary',
-      description: ONLY_STARTS,
-      body: SWITCHOVER_BODY,
-      response: responses({ 202: z.object({}) }),
-    },
+  route('POST /api/databases/{service}/switchover', {
+    operationId: 'switchDatabaseOver',
+    summary: 'Make a standby of a database its primary',
+    description: ONLY_STARTS,
+    params: PARAMS,
+    body: SWITCHOVER_BODY,
+    response: { 202: z.object({}) },
     handler: async ({ params, body }, reply) => {
       await databases().switchover(params.service, body.to)
       return reply.code(202).send({})
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/failover',
-    schema: {
-      ...shared,
-      operationId: 'failDatabaseOver',
-      summary: 'Promote a standby of a database whose primary is down',
-      description: ONLY_STARTS,
-      body: FAILOVER_BODY,
-      response: responses({ 202: z.object({}) }),
-    },
+  route('POST /api/databases/{service}/failover', {
+    operationId: 'failDatabaseOver',
+    summary: 'Promote a standby of a database whose primary is down',
+    description: ONLY_STARTS,
+    params: PARAMS,
+    body: FAILOVER_BODY,
+    response: { 202: z.object({}) },
     handler: async ({ params, body }, reply) => {
       await databases().failover(params.service, body.accept_loss)
       return reply.code(202).send({})
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/databases/:service/rebuild',
-    schema: {
-      ...shared,
-      operationId: 'rebuildStandby',
-      summary: 'Set the data of a standby aside, and clone the primary again',
-      description: ONLY_STARTS,
-      body: REBUILD_BODY,
-      response: responses({ 202: z.object({}) }),
-    },
+  route('POST /api/databases/{service}/rebuild', {
+    operationId: 'rebuildStandby',
+    summary: 'Set the data of a standby aside, and clone the primary again',
+    description: ONLY_STARTS,
+    params: PARAMS,
+    body: REBUILD_BODY,
+    response: { 202: z.object({}) },
     handler: async ({ params, body }, reply) => {
       await databases().rebuild(params.service, body.node_id)
       return reply.code(202).send({})

@@ -5,40 +5,32 @@ import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { DELETION_PLAN, DELETION_REQUEST } from '../../deploy/contract/project-deletion.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 
 const SHARED = {
-  tags: ['deployments'],
   params: z.object({ project: PROJECT_NAME }),
-  response: responses({ 200: DELETION_PLAN }),
+  response: { 200: DELETION_PLAN },
 }
 
 /** The routes that delete a project for good. Coordinator only. */
 export function registerDeleteProjectRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const deletions = coordinatorPart(needs.deletions, needs.membership, 'manage projects')
 
-  app.route({
-    method: 'GET',
-    url: '/api/projects/:project/deletion',
-    schema: {
-      ...SHARED,
-      operationId: 'planProjectDeletion',
-      summary: 'Preview what deleting a project would delete and keep',
-    },
+  route('GET /api/projects/{project}/deletion', {
+    ...SHARED,
+    operationId: 'planProjectDeletion',
+    summary: 'Preview what deleting a project would delete and keep',
     handler: async ({ params: { project }, rights }) =>
       rights.withoutForeignNames(await deletions().plan(deletionRequest(needs, rights, project))),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/projects/:project/deletion',
-    schema: {
-      ...SHARED,
-      operationId: 'deleteProject',
-      summary: 'Delete a project with its data, secrets, previews and access, and free its name',
-      description: 'Its backups are kept for the admins. If the deletion is interrupted, repeat the request.',
-      body: DELETION_REQUEST,
-    },
+  route('POST /api/projects/{project}/deletion', {
+    ...SHARED,
+    operationId: 'deleteProject',
+    summary: 'Delete a project with its data, secrets, previews and access, and free its name',
+    description: 'Its backups are kept for the admins. If the deletion is interrupted, repeat the request.',
+    body: DELETION_REQUEST,
     handler: async (incoming) => {
       const { params, body, rights } = incoming
       const deletesData = body.delete_data === true

@@ -5,7 +5,6 @@ import {
   DEPLOYMENTS,
   LATEST_ROLLOUT,
 } from '../../deploy/contract/api-schemas.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
@@ -30,7 +29,8 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { rolloutEvents } from './rollout-stream.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
-import { responses, bodyOf } from '../server/response-schemas.ts'
+import { bodyOf, noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import {
   DEPLOYMENTS_QUERY,
   ROLLBACK_DEPLOYMENT_BODY,
@@ -45,7 +45,6 @@ import { hostPlanNeeds } from '../../access/hosts/deploy-hosts.ts'
 import { rightsOver } from '../../access/projects/service-rights.ts'
 
 const SERVICE = z.object({ service: SERVICE_NAME })
-const tags = ['deployments']
 
 /** Routes for deployments. Coordinator only. The logic is in the orchestrator. */
 export function registerDeploymentRoutes(app: App, needs: RouteNeeds): void {
@@ -80,19 +79,15 @@ function requireDeployed(deployments: Orchestrator, service: string): void {
 }
 
 function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access): void {
+  const route = routesOf(app, 'deployments')
   const { watchers } = needs
 
-  app.route({
-    method: 'GET',
-    url: '/api/deployments',
-    schema: {
-      operationId: 'listDeployments',
-      summary: 'List the desired and actual state of all deployments',
-      description: WATCHED,
-      tags,
-      querystring: DEPLOYMENTS_QUERY,
-      response: responses({ 200: DEPLOYMENTS }),
-    },
+  route('GET /api/deployments', {
+    operationId: 'listDeployments',
+    summary: 'List the desired and actual state of all deployments',
+    description: WATCHED,
+    querystring: DEPLOYMENTS_QUERY,
+    response: { 200: DEPLOYMENTS },
     handler: async ({ query, caller, rights }, reply) => {
       const deployments = api()
       await watchDeployments(needs, query, caller, reply)
@@ -106,18 +101,13 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/deployments/:service',
-    schema: {
-      operationId: 'getDeployment',
-      summary: 'Get the desired and actual state of a deployment',
-      description: WATCHED,
-      tags,
-      params: SERVICE,
-      querystring: WATCH_QUERY,
-      response: responses({ 200: DEPLOYMENT_STATUS }),
-    },
+  route('GET /api/deployments/{service}', {
+    operationId: 'getDeployment',
+    summary: 'Get the desired and actual state of a deployment',
+    description: WATCHED,
+    params: SERVICE,
+    querystring: WATCH_QUERY,
+    response: { 200: DEPLOYMENT_STATUS },
     handler: async ({ params: { service }, query, caller }, reply) => {
       apiFor(service)
       await watchDeployments(needs, query, caller, reply)
@@ -131,16 +121,11 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
     return revisions.find((each) => each.atMs <= atMs && atMs <= (each.endedAtMs ?? Infinity))?.failedTrial
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/deployments/:service/history',
-    schema: {
-      operationId: 'getDeploymentHistory',
-      summary: 'List the retained generations of a service with author, time, reason and outcome, newest first',
-      tags,
-      params: SERVICE,
-      response: responses({ 200: DEPLOYMENT_HISTORY }),
-    },
+  route('GET /api/deployments/{service}/history', {
+    operationId: 'getDeploymentHistory',
+    summary: 'List the retained generations of a service with author, time, reason and outcome, newest first',
+    params: SERVICE,
+    response: { 200: DEPLOYMENT_HISTORY },
     handler: async ({ params: { service }, rights }) => {
       const showsValues = rights.may('GET /api/deployments/{service}/env', service)
       const history = (await apiFor(service).history(service)).map(({ deployment, ...entry }) => ({
@@ -152,34 +137,24 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/deployments/:service/env',
-    schema: {
-      operationId: 'getDeploymentVariables',
-      summary: 'Get the environment variables that a deployment sets',
-      description:
-        'Variables from the manifest are not included. To change variables without a new bundle, send `env` to `PUT /api/deployments/{service}`.',
-      tags,
-      params: SERVICE,
-      response: responses({ 200: DEPLOYMENT_VARIABLES }),
-    },
+  route('GET /api/deployments/{service}/env', {
+    operationId: 'getDeploymentVariables',
+    summary: 'Get the environment variables that a deployment sets',
+    description:
+      'Variables from the manifest are not included. To change variables without a new bundle, send `env` to `PUT /api/deployments/{service}`.',
+    params: SERVICE,
+    response: { 200: DEPLOYMENT_VARIABLES },
     handler: async ({ params: { service } }) => ({ env: apiFor(service).variables(service) }),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/deployments/:service/rollout',
-    schema: {
-      operationId: 'getRollout',
-      summary:
-        'Get the progress of the latest rollout. `rollout` is absent if no rollout has run since the coordinator started',
-      description: WATCHED,
-      tags,
-      params: SERVICE,
-      querystring: WATCH_QUERY,
-      response: responses({ 200: LATEST_ROLLOUT }),
-    },
+  route('GET /api/deployments/{service}/rollout', {
+    operationId: 'getRollout',
+    summary:
+      'Get the progress of the latest rollout. `rollout` is absent if no rollout has run since the coordinator started',
+    description: WATCHED,
+    params: SERVICE,
+    querystring: WATCH_QUERY,
+    response: { 200: LATEST_ROLLOUT },
     handler: async ({ params: { service }, query, caller }, reply) => {
       apiFor(service)
       await watchDeployments(needs, query, caller, reply)
@@ -187,20 +162,15 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/deployments/:service/rollout/events',
+  route('GET /api/deployments/{service}/rollout/events', {
     // Disable HEAD, because the response would have no useful headers.
     exposeHeadRoute: false,
-    schema: {
-      operationId: 'watchRollout',
-      summary: 'Stream the progress of the latest rollout as server-sent events',
-      description:
-        'Each `rollout` event carries the full state, as returned by `GET …/rollout`. A slow client receives only the latest state. A keepalive comment is sent every 15 s. When the rollout finishes, the stream sends an event whose `state` is not `running` and then closes. The stream never stays open for more than ten minutes; reconnect to continue.',
-      tags,
-      params: SERVICE,
-      response: responses({ 200: bodyOf('text/event-stream', 'Event stream, open until the rollout finishes') }),
-    },
+    operationId: 'watchRollout',
+    summary: 'Stream the progress of the latest rollout as server-sent events',
+    description:
+      'Each `rollout` event carries the full state, as returned by `GET …/rollout`. A slow client receives only the latest state. A keepalive comment is sent every 15 s. When the rollout finishes, the stream sends an event whose `state` is not `running` and then closes. The stream never stays open for more than ten minutes; reconnect to continue.',
+    params: SERVICE,
+    response: { 200: bodyOf('text/event-stream', 'Event stream, open until the rollout finishes') },
     handler: async ({ params: { service }, caller, rights }, reply) => {
       const deployments = apiFor(service)
       const slot = watchers.take(caller)
@@ -212,40 +182,31 @@ function registerReadRoutes(app: App, needs: RouteNeeds, { api, apiFor }: Access
 }
 
 function registerDeployRoutes(app: App, needs: RouteNeeds, api: () => Orchestrator): void {
+  const route = routesOf(app, 'deployments')
   const requestOf = (service: string, body: z.output<typeof DEPLOY_REQUEST>, rights: Rights): DeployRequest => {
     requireArtifactOrDeployed(api(), service, body)
     return { ...toCamelCase(body), service, ...rightsOver(service, rights, needs) }
   }
 
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/plan',
-    schema: {
-      operationId: 'planDeployment',
-      summary: 'Preview what a deployment would change and why it might be rejected',
-      description: 'Changes nothing. Omitted fields keep their current value, or take their default for a new service.',
-      tags,
-      params: SERVICE,
-      body: DEPLOY_REQUEST,
-      response: responses({ 200: DEPLOY_PLAN }),
-    },
+  route('POST /api/deployments/{service}/plan', {
+    operationId: 'planDeployment',
+    summary: 'Preview what a deployment would change and why it might be rejected',
+    description: 'Changes nothing. Omitted fields keep their current value, or take their default for a new service.',
+    params: SERVICE,
+    body: DEPLOY_REQUEST,
+    response: { 200: DEPLOY_PLAN },
     handler: async ({ params: { service }, body, rights }) =>
       toSnakeCase(await api().plan(requestOf(service, body, rights))),
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/deployments/:service',
-    schema: {
-      operationId: 'deploy',
-      summary: 'Set the desired state of a service and start a rollout',
-      description:
-        'The change is stored durably before the response is sent. The response describes the new rollout. Omitted fields keep their current value, or take their default for a new service. If the deployment is rejected, the response has status 409 and lists the reasons.',
-      tags,
-      params: SERVICE,
-      body: DEPLOY_REQUEST,
-      response: responses({ 202: ROLLOUT }),
-    },
+  route('PUT /api/deployments/{service}', {
+    operationId: 'deploy',
+    summary: 'Set the desired state of a service and start a rollout',
+    description:
+      'The change is stored durably before the response is sent. The response describes the new rollout. Omitted fields keep their current value, or take their default for a new service. If the deployment is rejected, the response has status 409 and lists the reasons.',
+    params: SERVICE,
+    body: DEPLOY_REQUEST,
+    response: { 202: ROLLOUT },
     handler: async ({ params: { service }, body, caller, rights }, reply) => {
       const request = requestOf(service, body, rights)
       return reply.code(202).send(toSnakeCase(await api().deploy(request, principalLabel(caller))))
@@ -259,63 +220,45 @@ function requireArtifactOrDeployed(deployments: Orchestrator, service: string, b
 }
 
 function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: string) => Orchestrator): void {
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/start',
-    schema: {
-      operationId: 'startDeployment',
-      summary: 'Start a stopped service',
-      tags,
-      params: SERVICE,
-      querystring: START_QUERY,
-      response: responses({ 202: ROLLOUT }),
-    },
+  const route = routesOf(app, 'deployments')
+
+  route('POST /api/deployments/{service}/start', {
+    operationId: 'startDeployment',
+    summary: 'Start a stopped service',
+    params: SERVICE,
+    querystring: START_QUERY,
+    response: { 202: ROLLOUT },
     handler: async ({ params: { service }, query, caller }, reply) =>
       reply
         .code(202)
         .send(toSnakeCase(await apiFor(service).start(service, principalLabel(caller), query.run !== 'false'))),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/restart',
-    schema: {
-      operationId: 'restartDeployment',
-      summary: 'Restart the instances of a service one at a time',
-      tags,
-      params: SERVICE,
-      response: responses({ 202: ROLLOUT }),
-    },
+  route('POST /api/deployments/{service}/restart', {
+    operationId: 'restartDeployment',
+    summary: 'Restart the instances of a service one at a time',
+    params: SERVICE,
+    response: { 202: ROLLOUT },
     handler: async ({ params: { service }, caller }, reply) =>
       reply.code(202).send(toSnakeCase(await apiFor(service).restart(service, principalLabel(caller)))),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/scale',
-    schema: {
-      operationId: 'scaleDeployment',
-      summary: 'Change the number of instances',
-      tags,
-      params: SERVICE,
-      body: SCALE_DEPLOYMENT_BODY,
-      response: responses({ 202: ROLLOUT }),
-    },
+  route('POST /api/deployments/{service}/scale', {
+    operationId: 'scaleDeployment',
+    summary: 'Change the number of instances',
+    params: SERVICE,
+    body: SCALE_DEPLOYMENT_BODY,
+    response: { 202: ROLLOUT },
     handler: async ({ params: { service }, body: { count }, caller }, reply) =>
       reply.code(202).send(toSnakeCase(await apiFor(service).scale(service, count, principalLabel(caller)))),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/deployments/:service/rollback',
-    schema: {
-      operationId: 'previewRollback',
-      summary: 'Preview what a rollback would change and why it might be rejected',
-      tags,
-      params: SERVICE,
-      querystring: ROLLBACK_PREVIEW_QUERY,
-      response: responses({ 200: ROLLBACK_PREVIEW }),
-    },
+  route('GET /api/deployments/{service}/rollback', {
+    operationId: 'previewRollback',
+    summary: 'Preview what a rollback would change and why it might be rejected',
+    params: SERVICE,
+    querystring: ROLLBACK_PREVIEW_QUERY,
+    response: { 200: ROLLBACK_PREVIEW },
     handler: async ({ params: { service }, query: { generation, force }, rights }) =>
       apiFor(service).previewRollback(service, {
         generation,
@@ -324,17 +267,12 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/rollback',
-    schema: {
-      operationId: 'rollbackDeployment',
-      summary: 'Roll back to an earlier generation',
-      tags,
-      params: SERVICE,
-      body: ROLLBACK_DEPLOYMENT_BODY,
-      response: responses({ 202: ROLLOUT }),
-    },
+  route('POST /api/deployments/{service}/rollback', {
+    operationId: 'rollbackDeployment',
+    summary: 'Roll back to an earlier generation',
+    params: SERVICE,
+    body: ROLLBACK_DEPLOYMENT_BODY,
+    response: { 202: ROLLOUT },
     handler: async ({ params: { service }, body, caller, rights }, reply) => {
       const deployments = apiFor(service)
       const rollout = await deployments.rollback(service, principalLabel(caller), {
@@ -345,17 +283,12 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/hosts',
-    schema: {
-      operationId: 'routeDeployment',
-      summary: 'Route hosts to a service once its rollout has succeeded',
-      tags,
-      params: SERVICE,
-      body: ROUTE_SERVICE_BODY,
-      response: responses({ 202: OPERATION }),
-    },
+  route('POST /api/deployments/{service}/hosts', {
+    operationId: 'routeDeployment',
+    summary: 'Route hosts to a service once its rollout has succeeded',
+    params: SERVICE,
+    body: ROUTE_SERVICE_BODY,
+    response: { 202: OPERATION },
     handler: async (request, reply) => {
       const {
         params: { service },
@@ -376,35 +309,25 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/move',
-    schema: {
-      operationId: 'moveDeployment',
-      summary: 'Move a service and its data to another node',
-      description:
-        'The service stops, its files are copied, and it starts on the new node. The `move` field of the response shows the progress. If you move the service back while its files are being copied, it restarts on the original node.',
-      tags,
-      params: SERVICE,
-      body: MOVE_REQUEST,
-      response: responses({ 202: DEPLOYMENT_STATUS }),
-    },
+  route('POST /api/deployments/{service}/move', {
+    operationId: 'moveDeployment',
+    summary: 'Move a service and its data to another node',
+    description:
+      'The service stops, its files are copied, and it starts on the new node. The `move` field of the response shows the progress. If you move the service back while its files are being copied, it restarts on the original node.',
+    params: SERVICE,
+    body: MOVE_REQUEST,
+    response: { 202: DEPLOYMENT_STATUS },
     handler: async ({ params: { service }, body, caller }, reply) => {
       const status = await apiFor(service).move(service, toCamelCase(body), principalLabel(caller))
       return reply.code(202).send(toSnakeCase(status))
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/stop',
-    schema: {
-      operationId: 'stopDeployment',
-      summary: 'Stop all instances of a service until it is started again',
-      tags,
-      params: SERVICE,
-      response: responses({ 200: DEPLOYMENT_STATUS }),
-    },
+  route('POST /api/deployments/{service}/stop', {
+    operationId: 'stopDeployment',
+    summary: 'Stop all instances of a service until it is started again',
+    params: SERVICE,
+    response: { 200: DEPLOYMENT_STATUS },
     handler: async ({ params: { service }, caller }) => {
       const deployments = apiFor(service)
       await deployments.stop(service, principalLabel(caller))
@@ -412,16 +335,11 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/deployments/:service',
-    schema: {
-      operationId: 'removeDeployment',
-      summary: 'Stop a service on all nodes and delete it, including its history',
-      tags,
-      params: SERVICE,
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Removed' }) }),
-    },
+  route('DELETE /api/deployments/{service}', {
+    operationId: 'removeDeployment',
+    summary: 'Stop a service on all nodes and delete it, including its history',
+    params: SERVICE,
+    response: { 204: noBody('Removed') },
     handler: async ({ params: { service }, caller }, reply) => {
       await apiFor(service).remove(service, principalLabel(caller))
       return reply.code(204).send(undefined)

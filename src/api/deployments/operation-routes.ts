@@ -6,17 +6,16 @@ import type { OperationStatus } from '../../deploy/contract/operation.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
 import { CANCEL_OPERATION_BODY, NUMBER_TEXT, OPERATIONS_QUERY } from './requests.ts'
 import { watchDeployments, WATCHED } from './watch-deployments.ts'
 import type { Rights } from '../../access/rights/rights.ts'
 import { visibleOperations, permittedCancellation } from '../../access/projects/operation-rights.ts'
 
-const tags = ['deployments']
-
 /** Routes that report and cancel operations. Coordinator only. */
 export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const operations = coordinatorPart(needs.operations, needs.membership, 'manage operations')
 
   function known(id: number, rights: Rights): OperationStatus {
@@ -26,17 +25,12 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
     throw new RpcError('P2P_DEPLOY_UNKNOWN_OPERATION', message, { operation: id })
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/operations',
-    schema: {
-      operationId: 'listOperations',
-      summary: 'List the running and recent operations, such as deploys of projects and drains',
-      description: WATCHED,
-      tags,
-      querystring: OPERATIONS_QUERY,
-      response: responses({ 200: OPERATIONS }),
-    },
+  route('GET /api/operations', {
+    operationId: 'listOperations',
+    summary: 'List the running and recent operations, such as deploys of projects and drains',
+    description: WATCHED,
+    querystring: OPERATIONS_QUERY,
+    response: { 200: OPERATIONS },
     handler: async ({ query, caller, rights }, reply) => {
       operations()
       await watchDeployments(needs, query, caller, reply)
@@ -46,18 +40,13 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/operations/:id',
-    schema: {
-      operationId: 'getOperation',
-      summary: 'Get the progress of an operation',
-      description: WATCHED,
-      tags,
-      params: z.object({ id: NUMBER_TEXT }),
-      querystring: WATCH_QUERY,
-      response: responses({ 200: OPERATION }),
-    },
+  route('GET /api/operations/{id}', {
+    operationId: 'getOperation',
+    summary: 'Get the progress of an operation',
+    description: WATCHED,
+    params: z.object({ id: NUMBER_TEXT }),
+    querystring: WATCH_QUERY,
+    response: { 200: OPERATION },
     handler: async ({ params: { id }, query, caller, rights }, reply) => {
       known(id, rights)
       await watchDeployments(needs, query, caller, reply)
@@ -65,19 +54,14 @@ export function registerOperationRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/operations/:id/cancel',
-    schema: {
-      operationId: 'cancelOperation',
-      summary: 'Cancel an operation, and undo what it has changed',
-      description:
-        'The operation keeps running while it undoes its changes. Its `message` then says what runs. An operation that has ended is returned unchanged. A deploy token can cancel only its own operations.',
-      tags,
-      params: z.object({ id: NUMBER_TEXT }),
-      body: CANCEL_OPERATION_BODY,
-      response: responses({ 202: OPERATION }),
-    },
+  route('POST /api/operations/{id}/cancel', {
+    operationId: 'cancelOperation',
+    summary: 'Cancel an operation, and undo what it has changed',
+    description:
+      'The operation keeps running while it undoes its changes. Its `message` then says what runs. An operation that has ended is returned unchanged. A deploy token can cancel only its own operations.',
+    params: z.object({ id: NUMBER_TEXT }),
+    body: CANCEL_OPERATION_BODY,
+    response: { 202: OPERATION },
     handler: async (request, reply) => {
       const { params, body, rights } = request
       const operation = known(params.id, rights)

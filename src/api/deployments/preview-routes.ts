@@ -1,7 +1,6 @@
 import { z } from 'zod'
 import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   ALLOW_PREVIEWS,
@@ -13,25 +12,21 @@ import {
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { HIDDEN } from '../../access/rights/hide-names.ts'
 
 const PARAMS = z.object({ project: PROJECT_NAME })
-const tags = ['deployments']
 
 /** Routes for previews, which are deployed like any project. Coordinator only. */
 export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const previews = coordinatorPart(needs.previews, needs.membership, 'manage previews')
 
-  app.route({
-    method: 'GET',
-    url: '/api/previews',
-    schema: {
-      operationId: 'listPreviews',
-      summary: 'List previews, and the settings of the projects that may have them',
-      tags,
-      response: responses({ 200: PREVIEWS }),
-    },
+  route('GET /api/previews', {
+    operationId: 'listPreviews',
+    summary: 'List previews, and the settings of the projects that may have them',
+    response: { 200: PREVIEWS },
     handler: async ({ rights }) => {
       const scope = rights.visible()
       const settings = previews()
@@ -50,18 +45,13 @@ export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/previews/:project',
-    schema: {
-      operationId: 'allowPreviews',
-      summary: 'Allow previews of a project, or replace their settings',
-      description: 'The project need not be deployed. Without `is_public`, existing previews get a login too.',
-      tags,
-      params: PARAMS,
-      body: ALLOW_PREVIEWS,
-      response: responses({ 200: PREVIEW_SETTINGS }),
-    },
+  route('PUT /api/previews/{project}', {
+    operationId: 'allowPreviews',
+    summary: 'Allow previews of a project, or replace their settings',
+    description: 'The project need not be deployed. Without `is_public`, existing previews get a login too.',
+    params: PARAMS,
+    body: ALLOW_PREVIEWS,
+    response: { 200: PREVIEW_SETTINGS },
     handler: async (request) => {
       const { params, body, caller } = request
       const settings = { ...params, ...toCamelCase(body) }
@@ -73,33 +63,23 @@ export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/previews/:project',
-    schema: {
-      operationId: 'disallowPreviews',
-      summary: "Refuse further deploys of a project's previews. They stay until they are removed or expire",
-      tags,
-      params: PARAMS,
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Disallowed' }) }),
-    },
+  route('DELETE /api/previews/{project}', {
+    operationId: 'disallowPreviews',
+    summary: "Refuse further deploys of a project's previews. They stay until they are removed or expire",
+    params: PARAMS,
+    response: { 204: noBody('Disallowed') },
     handler: async ({ params: { project } }, reply) => {
       await previews().disallow(project)
       return reply.code(204).send(undefined)
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/previews/:project/:name',
-    schema: {
-      operationId: 'removePreview',
-      summary: 'Delete a preview with its data, secrets and hosts',
-      description: 'It is listed in the state `removing` until every node has deleted its files.',
-      tags,
-      params: PARAMS.extend({ name: PREVIEW_NAME }),
-      response: responses({ 202: PREVIEW }),
-    },
+  route('DELETE /api/previews/{project}/{name}', {
+    operationId: 'removePreview',
+    summary: 'Delete a preview with its data, secrets and hosts',
+    description: 'It is listed in the state `removing` until every node has deleted its files.',
+    params: PARAMS.extend({ name: PREVIEW_NAME }),
+    response: { 202: PREVIEW },
     handler: async ({ params: { project, name }, caller, rights }, reply) => {
       rights.own().requirePreview({ project, name })
       return reply

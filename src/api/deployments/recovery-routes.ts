@@ -4,27 +4,21 @@ import { DONE } from '../timeline/schemas.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import type { ApiRecovery } from '../types.ts'
 import { RECOVERY } from '../../deploy/contract/api-schemas.ts'
 import { CONFIRM_RECOVERY_BODY } from './requests.ts'
 
-const TAGS = ['recovery']
-
 /** Routes for reviewing and confirming a restored state. Coordinator only. */
 export function registerRecoveryRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'recovery')
   const recovery = coordinatorPart(needs.recovery, needs.membership, 'manage recovery from a backup')
 
-  app.route({
-    method: 'GET',
-    url: '/api/recovery',
-    schema: {
-      operationId: 'getRecovery',
-      summary:
-        'Get the pending recovery, which shows how the restored state differs from what the nodes are running, and who will regain access',
-      tags: TAGS,
-      response: responses({ 200: RECOVERY }),
-    },
+  route('GET /api/recovery', {
+    operationId: 'getRecovery',
+    summary:
+      'Get the pending recovery, which shows how the restored state differs from what the nodes are running, and who will regain access',
+    response: { 200: RECOVERY },
     handler: async () => {
       const { pendingSinceMs, source } = recovery()
       if (pendingSinceMs === undefined) return { pending_since: null }
@@ -44,17 +38,12 @@ export function registerRecoveryRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/recovery/confirm',
-    schema: {
-      operationId: 'confirmRecovery',
-      summary:
-        'Confirm the recovery. Users and service accounts regain access, and the desired state of services is taken from either the nodes or the backup',
-      tags: TAGS,
-      body: CONFIRM_RECOVERY_BODY,
-      response: responses({ 200: DONE }),
-    },
+  route('POST /api/recovery/confirm', {
+    operationId: 'confirmRecovery',
+    summary:
+      'Confirm the recovery. Users and service accounts regain access, and the desired state of services is taken from either the nodes or the backup',
+    body: CONFIRM_RECOVERY_BODY,
+    response: { 200: DONE },
     handler: async (request) => {
       const { services, hosts = services } = request.body
       request.actNote = `services from the ${services}, hosts from the ${hosts}`

@@ -1,7 +1,6 @@
 import { z } from 'zod'
 import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
 import { principalLabel } from '../../base/cluster/identity.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   APPROVE_PUSH,
@@ -18,7 +17,8 @@ import { FILE_EDIT, FILE_VERSION, NEW_FILE, STORED_FILE } from '../../pushes/con
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import type { Scope } from '../../access/rights/scope.ts'
 import {
   ownersProject,
@@ -28,12 +28,11 @@ import {
 } from '../../access/projects/repository-rights.ts'
 import { approverRank } from '../../access/projects/approvals.ts'
 
-const tags = ['deployments']
 const params = z.object({ name: PROJECT_NAME })
-const noContent = (description: string) => responses({ 204: z.undefined().register(SCHEMA_DOCS, { description }) })
 
 /** Routes for the repositories whose pushes are deployed. Coordinator only. */
 export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const repositories = coordinatorPart(needs.repositories, needs.membership, 'watch repositories')
 
   function shown(repository: RepositoryStatus, scope: Scope) {
@@ -46,15 +45,10 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
       .find((each) => each.name === name)
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/repos',
-    schema: {
-      operationId: 'listRepositories',
-      summary: 'List the connected repositories and their latest pushes',
-      tags,
-      response: responses({ 200: REPOSITORIES }),
-    },
+  route('GET /api/repos', {
+    operationId: 'listRepositories',
+    summary: 'List the connected repositories and their latest pushes',
+    response: { 200: REPOSITORIES },
     handler: async ({ rights }) => {
       const scope = rights.own()
       const own = repositories()
@@ -67,17 +61,12 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/repos',
-    schema: {
-      operationId: 'addRepository',
-      summary: 'Connect a repository, or change its settings',
-      description: 'A connected repository keeps its credentials, and the settings that the request omits.',
-      tags,
-      body: REPOSITORY_REQUEST,
-      response: responses({ 200: CONNECTED_REPOSITORY }),
-    },
+  route('POST /api/repos', {
+    operationId: 'addRepository',
+    summary: 'Connect a repository, or change its settings',
+    description: 'A connected repository keeps its credentials, and the settings that the request omits.',
+    body: REPOSITORY_REQUEST,
+    response: { 200: CONNECTED_REPOSITORY },
     handler: async (request) => {
       const { body, caller, rights } = request
       const settings = rights.isAdmin ? body : { ...body, project: ownersProject(rights, body) }
@@ -88,16 +77,11 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/repos/:name',
-    schema: {
-      operationId: 'removeRepository',
-      summary: 'Disconnect a repository and delete its credentials. The project and its previews keep running',
-      tags,
-      params,
-      response: noContent('Disconnected'),
-    },
+  route('DELETE /api/repos/{name}', {
+    operationId: 'removeRepository',
+    summary: 'Disconnect a repository and delete its credentials. The project and its previews keep running',
+    params,
+    response: { 204: noBody('Disconnected') },
     handler: async ({ params: { name }, rights }, reply) => {
       requireItsPreviews(rights.owned(), find(name), 'disconnect the repository')
       await repositories().remove(name)
@@ -105,17 +89,12 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/repos/:name/deploy',
-    schema: {
-      operationId: 'deployRepository',
-      summary: 'Deploy the head of a branch, even if it has failed or was rolled back',
-      tags,
-      params,
-      body: DEPLOY_HEAD.nullish(),
-      response: responses({ 202: REPOSITORY }),
-    },
+  route('POST /api/repos/{name}/deploy', {
+    operationId: 'deployRepository',
+    summary: 'Deploy the head of a branch, even if it has failed or was rolled back',
+    params,
+    body: DEPLOY_HEAD.nullish(),
+    response: { 202: REPOSITORY },
     handler: async ({ params: { name }, body, rights }, reply) => {
       requireBranch(rights.own(), find(name), body?.branch)
       const repository = await repositories().deploy(name, body?.branch, body?.skip_checks)
@@ -123,18 +102,13 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/repos/:name/approve',
-    schema: {
-      operationId: 'approvePush',
-      summary: 'Approve what a push is waiting for, and deploy it',
-      description: "Its plan is in the push's log. The approval is refused if the branch has a newer commit.",
-      tags,
-      params,
-      body: APPROVE_PUSH,
-      response: responses({ 202: REPOSITORY }),
-    },
+  route('POST /api/repos/{name}/approve', {
+    operationId: 'approvePush',
+    summary: 'Approve what a push is waiting for, and deploy it',
+    description: "Its plan is in the push's log. The approval is refused if the branch has a newer commit.",
+    params,
+    body: APPROVE_PUSH,
+    response: { 202: REPOSITORY },
     handler: async (request, reply) => {
       const { params, body, caller, rights } = request
       requireBranch(rights.own(), find(params.name), body.branch)
@@ -145,17 +119,12 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/repos/:name/log',
-    schema: {
-      operationId: 'getPushLog',
-      summary: "Get the log of a branch's latest push",
-      tags,
-      params,
-      querystring: PUSH_LOG_QUERY,
-      response: responses({ 200: PUSH_LOG }),
-    },
+  route('GET /api/repos/{name}/log', {
+    operationId: 'getPushLog',
+    summary: "Get the log of a branch's latest push",
+    params,
+    querystring: PUSH_LOG_QUERY,
+    response: { 200: PUSH_LOG },
     handler: async ({ params: { name }, query, rights }) => {
       requireBranch(rights.own(), find(name), query.branch)
       const { push, log } = await repositories().log(name, query.branch, query.poll === 'true')
@@ -165,45 +134,30 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/repos/:name/file',
-    schema: {
-      operationId: 'createFromFile',
-      summary: 'Create a project that has a stored file and no repository. It waits for approval as a push does',
-      tags,
-      params,
-      body: NEW_FILE,
-      response: responses({ 202: REPOSITORY }),
-    },
+  route('POST /api/repos/{name}/file', {
+    operationId: 'createFromFile',
+    summary: 'Create a project that has a stored file and no repository. It waits for approval as a push does',
+    params,
+    body: NEW_FILE,
+    response: { 202: REPOSITORY },
     handler: async ({ params: { name }, body, caller }, reply) =>
       reply.code(202).send(toSnakeCase(await repositories().createFromFile(name, body, principalLabel(caller)))),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/repos/:name/file',
-    schema: {
-      operationId: 'getStoredFile',
-      summary: 'Get the project file that the cluster stores, and its draft',
-      tags,
-      params,
-      response: responses({ 200: STORED_FILE }),
-    },
+  route('GET /api/repos/{name}/file', {
+    operationId: 'getStoredFile',
+    summary: 'Get the project file that the cluster stores, and its draft',
+    params,
+    response: { 200: STORED_FILE },
     handler: async ({ params: { name } }) => toSnakeCase(repositories().file(name)),
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/repos/:name/file',
-    schema: {
-      operationId: 'editStoredFile',
-      summary: 'Store a draft of the project file. A push plans it, and waits for approval',
-      tags,
-      params,
-      body: FILE_EDIT,
-      response: responses({ 202: REPOSITORY }),
-    },
+  route('PUT /api/repos/{name}/file', {
+    operationId: 'editStoredFile',
+    summary: 'Store a draft of the project file. A push plans it, and waits for approval',
+    params,
+    body: FILE_EDIT,
+    response: { 202: REPOSITORY },
     handler: async ({ params: { name }, body, caller, rights }, reply) => {
       requireItsPreviews(rights.own(), find(name), 'edit the stored file')
       const repository = await repositories().editFile(name, toCamelCase(body), principalLabel(caller))
@@ -211,17 +165,12 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/repos/:name/discard',
-    schema: {
-      operationId: 'discardDraft',
-      summary: "Discard the stored file's draft",
-      tags,
-      params,
-      body: FILE_VERSION,
-      response: responses({ 200: REPOSITORY }),
-    },
+  route('POST /api/repos/{name}/discard', {
+    operationId: 'discardDraft',
+    summary: "Discard the stored file's draft",
+    params,
+    body: FILE_VERSION,
+    response: { 200: REPOSITORY },
     handler: async ({ params: { name }, body, rights }) =>
       shown(await repositories().discardDraft(name, body.version), rights.own()),
   })
@@ -230,18 +179,13 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
   void app.register(async (scope: App) => {
     scope.removeAllContentTypeParsers()
     scope.addContentTypeParser('*', (_request, _payload, done) => done(null))
-    scope.route({
-      method: 'POST',
-      url: '/api/repos/:name/webhook',
-      schema: {
-        operationId: 'notifyRepository',
-        summary: 'Make the leader check a repository now',
-        description:
-          'Needs `X-Hub-Signature-256`, `X-Hub-Signature`, `X-Gitea-Signature` or `X-Gitlab-Token`. The content of the body is ignored.',
-        tags,
-        params,
-        response: noContent('Accepted'),
-      },
+    routesOf(scope, 'deployments')('POST /api/repos/{name}/webhook', {
+      operationId: 'notifyRepository',
+      summary: 'Make the leader check a repository now',
+      description:
+        'Needs `X-Hub-Signature-256`, `X-Hub-Signature`, `X-Gitea-Signature` or `X-Gitlab-Token`. The content of the body is ignored.',
+      params,
+      response: { 204: noBody('Accepted') },
       handler: async ({ params: { name }, headers, raw }, reply) => {
         await repositories().notify(name, { headers, body: raw.iterator({ destroyOnReturn: false }) })
         return reply.code(204).send(undefined)

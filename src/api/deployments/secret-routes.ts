@@ -6,7 +6,8 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { SET_SECRET_BODY, SET_SECRETS_BODY } from './requests.ts'
 import { requireDeletable, requireSettable, visibleSecrets } from '../../access/projects/secret-rights.ts'
 
@@ -18,51 +19,36 @@ const PARAMS = z.object({
 
 /** Routes for secrets. Coordinator only. The API never returns a secret's value. Only the services that reference a secret receive its value. */
 export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'secrets')
   const secrets = coordinatorPart(needs.secrets, needs.membership, 'store secrets')
-  const tags = ['secrets']
 
-  app.route({
-    method: 'GET',
-    url: '/api/secrets',
-    schema: {
-      operationId: 'listSecrets',
-      summary: 'List secrets and the services that use them. The values of the secrets are not included',
-      tags,
-      response: responses({ 200: SECRETS }),
-    },
+  route('GET /api/secrets', {
+    operationId: 'listSecrets',
+    summary: 'List secrets and the services that use them. The values of the secrets are not included',
+    response: { 200: SECRETS },
     handler: async ({ rights }) => ({ secrets: toSnakeCase(visibleSecrets(needs, rights, secrets().list())) }),
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/secrets/:name',
-    schema: {
-      operationId: 'setSecret',
-      summary: 'Set a secret; the services that use it are updated one at a time',
-      description:
-        'The value is sent only in the body, so it never appears in request logs. An operator may set only a secret that a service uses, or that is named after a project or a service.',
-      tags,
-      params: PARAMS,
-      body: SET_SECRET_BODY,
-      response: responses({ 200: SECRET }),
-    },
+  route('PUT /api/secrets/{name}', {
+    operationId: 'setSecret',
+    summary: 'Set a secret; the services that use it are updated one at a time',
+    description:
+      'The value is sent only in the body, so it never appears in request logs. An operator may set only a secret that a service uses, or that is named after a project or a service.',
+    params: PARAMS,
+    body: SET_SECRET_BODY,
+    response: { 200: SECRET },
     handler: async ({ params: { name }, body: { value }, caller, rights }) => {
       requireSettable(needs, rights, secrets().list([name]), [name])
       return toSnakeCase(await secrets().set(name, value, principalLabel(caller)))
     },
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/secrets',
-    schema: {
-      operationId: 'setSecrets',
-      summary: 'Set several secrets, all or none; each service that uses them is updated once',
-      description: 'The limits of `PUT /api/secrets/{name}` apply to each.',
-      tags,
-      body: SET_SECRETS_BODY,
-      response: responses({ 200: SECRETS }),
-    },
+  route('PUT /api/secrets', {
+    operationId: 'setSecrets',
+    summary: 'Set several secrets, all or none; each service that uses them is updated once',
+    description: 'The limits of `PUT /api/secrets/{name}` apply to each.',
+    body: SET_SECRETS_BODY,
+    response: { 200: SECRETS },
     handler: async (request) => {
       const { body, caller } = request
       const names = body.secrets.map(({ name }) => name)
@@ -72,16 +58,11 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/secrets/:name',
-    schema: {
-      operationId: 'deleteSecret',
-      summary: 'Delete a secret that no service uses',
-      tags,
-      params: PARAMS,
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' }) }),
-    },
+  route('DELETE /api/secrets/{name}', {
+    operationId: 'deleteSecret',
+    summary: 'Delete a secret that no service uses',
+    params: PARAMS,
+    response: { 204: noBody('Deleted') },
     handler: async ({ params: { name }, caller, rights }, reply) => {
       requireDeletable(needs, rights, name)
       await secrets().delete(name, principalLabel(caller))

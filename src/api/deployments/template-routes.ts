@@ -1,6 +1,4 @@
-import { z } from 'zod'
 import { principalLabel } from '../../base/cluster/identity.ts'
-import { describe } from '../../base/json/schema-docs.ts'
 import {
   CATALOGUE,
   CATALOGUE_REQUEST,
@@ -12,50 +10,35 @@ import {
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
-
-const tags = ['deployments']
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 
 /** Routes for the templates of new projects. Coordinator only. */
 export function registerTemplateRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const templates = coordinatorPart(needs.templates, needs.membership, 'provide templates')
 
-  app.route({
-    method: 'GET',
-    url: '/api/templates',
-    schema: {
-      operationId: 'listTemplates',
-      summary: 'List the built-in templates, and those of the connected catalogue',
-      tags,
-      response: responses({ 200: TEMPLATES }),
-    },
+  route('GET /api/templates', {
+    operationId: 'listTemplates',
+    summary: 'List the built-in templates, and those of the connected catalogue',
+    response: { 200: TEMPLATES },
     handler: () => templates().list(),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/templates/render',
-    schema: {
-      operationId: 'renderTemplate',
-      summary: "Return a template's files with new secrets, and store nothing",
-      tags,
-      body: TEMPLATE_REQUEST,
-      response: responses({ 200: RENDERED_TEMPLATE }),
-    },
+  route('POST /api/templates/render', {
+    operationId: 'renderTemplate',
+    summary: "Return a template's files with new secrets, and store nothing",
+    body: TEMPLATE_REQUEST,
+    response: { 200: RENDERED_TEMPLATE },
     handler: ({ body }) => templates().render(body),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/templates/projects',
-    schema: {
-      operationId: 'createProjectFromTemplate',
-      summary: 'Create a project from a template',
-      description: 'Stores its secrets and files. Nothing runs until its plan is approved, like that of a push.',
-      tags,
-      body: TEMPLATE_REQUEST,
-      response: responses({ 200: TEMPLATE_PROJECT }),
-    },
+  route('POST /api/templates/projects', {
+    operationId: 'createProjectFromTemplate',
+    summary: 'Create a project from a template',
+    description: 'Stores its secrets and files. Nothing runs until its plan is approved, like that of a push.',
+    body: TEMPLATE_REQUEST,
+    response: { 200: TEMPLATE_PROJECT },
     handler: async (request) => {
       const created = await templates().create(request.body, principalLabel(request.caller))
       request.actNote = `${request.body.project} from ${request.body.template}`
@@ -63,16 +46,11 @@ export function registerTemplateRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/templates/catalogue',
-    schema: {
-      operationId: 'connectCatalogue',
-      summary: 'Connect a catalogue of templates, pinned to one commit',
-      tags,
-      body: CATALOGUE_REQUEST,
-      response: responses({ 200: CATALOGUE }),
-    },
+  route('PUT /api/templates/catalogue', {
+    operationId: 'connectCatalogue',
+    summary: 'Connect a catalogue of templates, pinned to one commit',
+    body: CATALOGUE_REQUEST,
+    response: { 200: CATALOGUE },
     handler: async (request) => {
       const catalogue = await templates().connect(request.body)
       request.actNote = `${catalogue.url} at ${catalogue.commit}`
@@ -80,15 +58,10 @@ export function registerTemplateRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/templates/catalogue',
-    schema: {
-      operationId: 'disconnectCatalogue',
-      summary: 'Disconnect the catalogue. Projects keep their files',
-      tags,
-      response: responses({ 204: describe(z.undefined(), 'Disconnected') }),
-    },
+  route('DELETE /api/templates/catalogue', {
+    operationId: 'disconnectCatalogue',
+    summary: 'Disconnect the catalogue. Projects keep their files',
+    response: { 204: noBody('Disconnected') },
     handler: async (_, reply) => {
       await templates().disconnect()
       return reply.code(204).send(undefined)

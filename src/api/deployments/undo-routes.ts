@@ -6,25 +6,22 @@ import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { PROJECT, PROJECT_UNDO } from '../../deploy/contract/project-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { ROLLBACK_PROJECT_QUERY, UNDO_BODY } from './requests.ts'
 
-const COMMON = { tags: ['deployments'], params: z.object({ project: PROJECT_NAME }) }
+const PARAMS = z.object({ project: PROJECT_NAME })
 
 /** Routes that undo one revision of a project. Coordinator only. */
 export function registerUndoRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const { shownPlan, deploy } = projectRequests(needs)
 
-  app.route({
-    method: 'GET',
-    url: '/api/projects/:project/undo',
-    schema: {
-      ...COMMON,
-      operationId: 'previewUndo',
-      summary: 'Preview what undoing a revision would change and why it might be rejected',
-      querystring: ROLLBACK_PROJECT_QUERY,
-      response: responses({ 200: PROJECT_UNDO }),
-    },
+  route('GET /api/projects/{project}/undo', {
+    operationId: 'previewUndo',
+    summary: 'Preview what undoing a revision would change and why it might be rejected',
+    params: PARAMS,
+    querystring: ROLLBACK_PROJECT_QUERY,
+    response: { 200: PROJECT_UNDO },
     handler: async ({ params: { project }, query, rights }) => {
       const choice = { revision: query.revision, force: query.force === 'true' }
       const { revision, request } = undoOf(needs, project, { ...choice, actor: 'user' }, rights)
@@ -32,17 +29,13 @@ export function registerUndoRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/projects/:project/undo',
-    schema: {
-      ...COMMON,
-      operationId: 'undoRevision',
-      summary: "Undo a revision's change of code, variables or secrets",
-      description: 'Deploy tokens and agents can undo only what a rollback would.',
-      body: UNDO_BODY,
-      response: responses({ 202: PROJECT }),
-    },
+  route('POST /api/projects/{project}/undo', {
+    operationId: 'undoRevision',
+    summary: "Undo a revision's change of code, variables or secrets",
+    description: 'Deploy tokens and agents can undo only what a rollback would.',
+    params: PARAMS,
+    body: UNDO_BODY,
+    response: { 202: PROJECT },
     handler: async (incoming, reply) => {
       const { params, body, rights } = incoming
       const { revision, request } = undoOf(needs, params.project, { ...body, actor: 'user' }, rights)

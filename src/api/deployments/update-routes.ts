@@ -16,13 +16,14 @@ import {
 } from '../../updates/contract/updates.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 
-const LISTING = { tags: ['deployments'], querystring: OUTDATED_QUERY, response: responses({ 200: OUTDATED }) }
-const UPDATING = { tags: ['deployments'], params: z.object({ project: PROJECT_NAME }), body: UPDATE_REQUEST }
+const LISTING = { querystring: OUTDATED_QUERY, response: { 200: OUTDATED } }
+const UPDATING = { params: z.object({ project: PROJECT_NAME }), body: UPDATE_REQUEST }
 
 /** Routes that list and install newer builds of images and runtimes. Coordinator only. */
 export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const cluster = coordinatorPart(needs.updates, needs.membership, 'manage projects')
   const { known, rightsOf, updateOf, shownPlan, deploy } = projectRequests(needs)
 
@@ -45,27 +46,19 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
     return cluster().prepare(project, toCamelCase(body).images)
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/outdated',
-    schema: {
-      ...LISTING,
-      operationId: 'listOutdated',
-      summary: 'List images and runtimes, and whether they had a newer build at the last check',
-    },
+  route('GET /api/outdated', {
+    ...LISTING,
+    operationId: 'listOutdated',
+    summary: 'List images and runtimes, and whether they had a newer build at the last check',
     handler: async ({ query, rights }) =>
       toSnakeCase({ items: await cluster().list(scopeOf(query, rights, rights.visible())) }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/outdated',
-    schema: {
-      ...LISTING,
-      operationId: 'checkOutdated',
-      summary: 'Check for newer builds',
-      description: 'It checks and lists only the services that the caller may change.',
-    },
+  route('POST /api/outdated', {
+    ...LISTING,
+    operationId: 'checkOutdated',
+    summary: 'Check for newer builds',
+    description: 'It checks and lists only the services that the caller may change.',
     handler: async ({ query, rights }) => {
       const own = rights.own()
       const scope = scopeOf(query, rights, own)
@@ -76,15 +69,11 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/projects/:project/update/plan',
-    schema: {
-      ...UPDATING,
-      operationId: 'planUpdate',
-      summary: "Preview an update of a project's images and runtimes",
-      response: responses({ 200: UPDATE_PLAN }),
-    },
+  route('POST /api/projects/{project}/update/plan', {
+    ...UPDATING,
+    operationId: 'planUpdate',
+    summary: "Preview an update of a project's images and runtimes",
+    response: { 200: UPDATE_PLAN },
     handler: async ({ params: { project }, body, rights }) => {
       const { updates, items } = await prepare(project, body, rights)
       const change = { updates, isIntended: body.is_intended }
@@ -93,17 +82,13 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/projects/:project/update',
-    schema: {
-      ...UPDATING,
-      operationId: 'updateProject',
-      summary: "Update a project's images and runtimes, and keep its code",
-      description:
-        'If one service fails, the others return to their previous versions, unless they may have converted data.',
-      response: responses({ 202: PROJECT }),
-    },
+  route('POST /api/projects/{project}/update', {
+    ...UPDATING,
+    operationId: 'updateProject',
+    summary: "Update a project's images and runtimes, and keep its code",
+    description:
+      'If one service fails, the others return to their previous versions, unless they may have converted data.',
+    response: { 202: PROJECT },
     handler: async (incoming, reply) => {
       const {
         params: { project },

@@ -14,15 +14,16 @@ import {
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { knownProjects } from '../../access/rights/rights.ts'
 import { requireSettable } from '../../access/projects/secret-rights.ts'
 
-const COMMON = { tags: ['deployments'], params: z.object({ project: PROJECT_NAME }) }
+const PARAMS = z.object({ project: PROJECT_NAME })
 const NOTE_LENGTH_MAX = 500
 
 /** Routes for the variables of a project. Coordinator only. */
 export function registerVariableRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const projects = coordinatorPart(needs.projects, needs.membership, 'manage projects')
   const secrets = coordinatorPart(needs.secrets, needs.membership, 'store secrets')
 
@@ -32,15 +33,11 @@ export function registerVariableRoutes(app: App, needs: RouteNeeds): void {
     throw new RpcError('P2P_DEPLOY_UNKNOWN_SERVICE', message, { project })
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/projects/:project/variables',
-    schema: {
-      ...COMMON,
-      operationId: 'listProjectVariables',
-      summary: "List the environment variables of a project's services, and where each comes from",
-      response: responses({ 200: PROJECT_VARIABLES }),
-    },
+  route('GET /api/projects/{project}/variables', {
+    operationId: 'listProjectVariables',
+    summary: "List the environment variables of a project's services, and where each comes from",
+    params: PARAMS,
+    response: { 200: PROJECT_VARIABLES },
     handler: async ({ params: { project }, rights }) => {
       const { variables, forPreviews } = variablesOf(project).list(project)
       const showsValues = rights.may('GET /api/deployments/{service}/env') && rights.own().hasProject(project)
@@ -49,17 +46,13 @@ export function registerVariableRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/projects/:project/variables',
-    schema: {
-      ...COMMON,
-      operationId: 'changeProjectVariables',
-      summary: 'Set or remove variables of a project, which outlive its deploys and rollbacks',
-      description: 'Each service that gets one restarts once. If one of them fails, the whole change is undone.',
-      body: VARIABLES_CHANGE,
-      response: responses({ 200: VARIABLES_RESULT }),
-    },
+  route('POST /api/projects/{project}/variables', {
+    operationId: 'changeProjectVariables',
+    summary: 'Set or remove variables of a project, which outlive its deploys and rollbacks',
+    description: 'Each service that gets one restarts once. If one of them fails, the whole change is undone.',
+    params: PARAMS,
+    body: VARIABLES_CHANGE,
+    response: { 200: VARIABLES_RESULT },
     handler: async (request) => {
       const { params, body, caller, rights } = request
       const { project } = params

@@ -23,7 +23,7 @@ const LOGIN = `<form id="login" hidden>
 </form>`
 
 interface Page {
-  path: string
+  path: '/docs' | '/redoc'
   html: string
   /** Content-Security-Policy. */
   policy: string

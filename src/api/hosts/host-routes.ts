@@ -17,7 +17,8 @@ import { percentileMs } from '../../base/duration-histogram.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { registerDomainRoutes } from './domain-routes.ts'
 import {
   DASHBOARD_NAME,
@@ -44,27 +45,22 @@ import { permittedChange, permittedTarget, requireRemovable } from '../../access
 import type { ClientRules } from '../../base/net/client-rules.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
 
-const DELETED = z.undefined().register(SCHEMA_DOCS, { description: 'Deleted' })
+const DELETED = noBody('Deleted')
 const CHECK_MS_MAX = 25_000
-const tags = ['hosts']
 
 /** Routes for managing gateways and hosts. Coordinator only. */
 export function registerHostRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'hosts')
   const gatewayAdmin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')
   registerGatewayRoutes(app, needs, gatewayAdmin)
   registerCertificateRoutes(app, gatewayAdmin)
   registerDefaultDomainRoutes(app, gatewayAdmin)
   registerDomainRoutes(app, needs)
 
-  app.route({
-    method: 'GET',
-    url: '/api/hosts',
-    schema: {
-      operationId: 'listHosts',
-      summary: 'List hosts and their targets',
-      tags,
-      response: responses({ 200: HOSTS }),
-    },
+  route('GET /api/hosts', {
+    operationId: 'listHosts',
+    summary: 'List hosts and their targets',
+    response: { 200: HOSTS },
     handler: async ({ rights }) => {
       const admin = gatewayAdmin()
       const stats = new Map(needs.dashboard?.hosts().map((each) => [each.host, each]))
@@ -84,17 +80,12 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/hosts/:host/routes',
-    schema: {
-      operationId: 'listHostRoutes',
-      summary: "List a host's recent requests by method and path pattern, busiest first",
-      tags,
-      params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
-      querystring: HOST_ROUTES_QUERY,
-      response: responses({ 200: HOST_ROUTES }),
-    },
+  route('GET /api/hosts/{host}/routes', {
+    operationId: 'listHostRoutes',
+    summary: "List a host's recent requests by method and path pattern, busiest first",
+    params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
+    querystring: HOST_ROUTES_QUERY,
+    response: { 200: HOST_ROUTES },
     handler: async ({ params, query }) => {
       const admin = gatewayAdmin()
       const host = formatHost(parseHost(params.host))
@@ -116,16 +107,11 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/hosts',
-    schema: {
-      operationId: 'setHost',
-      summary: 'Route a host to a service or a redirect, or change its settings',
-      tags,
-      body: SET_HOST_BODY,
-      response: responses({ 200: HOST }),
-    },
+  route('PUT /api/hosts', {
+    operationId: 'setHost',
+    summary: 'Route a host to a service or a redirect, or change its settings',
+    body: SET_HOST_BODY,
+    response: { 200: HOST },
     handler: async ({ body: { service: named, move, force, ...request }, rights }) => {
       const service = named === undefined ? undefined : permittedTarget(needs, rights, named)
       const admin = gatewayAdmin()
@@ -149,20 +135,15 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/hosts/:host/plan',
-    schema: {
-      operationId: 'planHost',
-      summary: 'Check that the caller could route a host to a service',
-      description:
-        'Changes nothing. Fails with the same errors as `PUT /api/hosts`, but the service need not be deployed yet. Like a deploy, it also refuses a host that would open a protected service.',
-      tags,
-      params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
-      body: PLAN_HOST_BODY,
-      response: responses({
-        204: z.undefined().register(SCHEMA_DOCS, { description: 'The change would be accepted' }),
-      }),
+  route('POST /api/hosts/{host}/plan', {
+    operationId: 'planHost',
+    summary: 'Check that the caller could route a host to a service',
+    description:
+      'Changes nothing. Fails with the same errors as `PUT /api/hosts`, but the service need not be deployed yet. Like a deploy, it also refuses a host that would open a protected service.',
+    params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
+    body: PLAN_HOST_BODY,
+    response: {
+      204: noBody('The change would be accepted'),
     },
     handler: async ({ params: { host }, body, rights }, reply) => {
       const admin = gatewayAdmin()
@@ -173,18 +154,13 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/hosts/:host',
-    schema: {
-      operationId: 'removeHost',
-      summary: 'Remove a host',
-      tags,
-      params: z.object({
-        host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }),
-      }),
-      response: responses({ 204: DELETED }),
-    },
+  route('DELETE /api/hosts/{host}', {
+    operationId: 'removeHost',
+    summary: 'Remove a host',
+    params: z.object({
+      host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }),
+    }),
+    response: { 204: DELETED },
     handler: async ({ params: { host }, rights }, reply) => {
       const admin = gatewayAdmin()
       requireRemovable({ needs, admin, rights }, parseHost(host))
@@ -197,16 +173,13 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
 }
 
 function registerDefaultDomainRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {
-  app.route({
-    method: 'PUT',
-    url: '/api/default-domain',
-    schema: {
-      operationId: 'setDefaultDomain',
-      summary: 'Set the domain in which new projects get a host',
-      tags,
-      body: DEFAULT_DOMAIN,
-      response: responses({ 200: DEFAULT_DOMAIN }),
-    },
+  const route = routesOf(app, 'hosts')
+
+  route('PUT /api/default-domain', {
+    operationId: 'setDefaultDomain',
+    summary: 'Set the domain in which new projects get a host',
+    body: DEFAULT_DOMAIN,
+    response: { 200: DEFAULT_DOMAIN },
     handler: async ({ body }) => {
       const domain = parseDefaultDomain(body.domain)
       await gatewayAdmin().setDefaultDomain(domain)
@@ -214,15 +187,10 @@ function registerDefaultDomainRoutes(app: App, gatewayAdmin: () => GatewayAdmin)
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/default-domain',
-    schema: {
-      operationId: 'removeDefaultDomain',
-      summary: 'Remove the default domain, and keep the existing hosts',
-      tags,
-      response: responses({ 204: DELETED }),
-    },
+  route('DELETE /api/default-domain', {
+    operationId: 'removeDefaultDomain',
+    summary: 'Remove the default domain, and keep the existing hosts',
+    response: { 204: DELETED },
     handler: async (_, reply) => {
       await gatewayAdmin().setDefaultDomain(undefined)
       return reply.code(204).send(undefined)
@@ -231,18 +199,14 @@ function registerDefaultDomainRoutes(app: App, gatewayAdmin: () => GatewayAdmin)
 }
 
 function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): void {
+  const route = routesOf(app, 'hosts')
   const params = z.object({ name: HOST_TEXT })
 
-  app.route({
-    method: 'GET',
-    url: '/api/hosts/:host/check',
-    schema: {
-      operationId: 'checkHost',
-      summary: "Check each step that a client's request takes to reach a host, and report any problems",
-      tags,
-      params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
-      response: responses({ 200: HOST_FINDINGS }),
-    },
+  route('GET /api/hosts/{host}/check', {
+    operationId: 'checkHost',
+    summary: "Check each step that a client's request takes to reach a host, and report any problems",
+    params: z.object({ host: HOST_TEXT.register(SCHEMA_DOCS, { description: 'With `/` as `%2F`' }) }),
+    response: { 200: HOST_FINDINGS },
     handler: async ({ params: { host } }) => {
       const admin = gatewayAdmin()
       const findings = await admin.check(parseHost(host), AbortSignal.timeout(CHECK_MS_MAX))
@@ -251,42 +215,27 @@ function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): 
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/certificates',
-    schema: {
-      operationId: 'listCertificates',
-      summary: 'List custom certificates',
-      tags,
-      response: responses({ 200: CUSTOM_CERTIFICATES }),
-    },
+  route('GET /api/certificates', {
+    operationId: 'listCertificates',
+    summary: 'List custom certificates',
+    response: { 200: CUSTOM_CERTIFICATES },
     handler: async () => ({ certificates: gatewayAdmin().certificates().map(certificateView) }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/certificates',
-    schema: {
-      operationId: 'addCertificate',
-      summary: 'Upload a certificate and its key. Hosts that match the certificate start using it immediately',
-      tags,
-      body: ADD_CERTIFICATE_BODY,
-      response: responses({ 200: CUSTOM_CERTIFICATE }),
-    },
+  route('POST /api/certificates', {
+    operationId: 'addCertificate',
+    summary: 'Upload a certificate and its key. Hosts that match the certificate start using it immediately',
+    body: ADD_CERTIFICATE_BODY,
+    response: { 200: CUSTOM_CERTIFICATE },
     handler: async ({ body, caller }) =>
       certificateView(await gatewayAdmin().addCertificate({ ...body, by: principalLabel(caller) })),
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/certificates/:name',
-    schema: {
-      operationId: 'removeCertificate',
-      summary: 'Delete a custom certificate',
-      tags,
-      params,
-      response: responses({ 204: DELETED }),
-    },
+  route('DELETE /api/certificates/{name}', {
+    operationId: 'removeCertificate',
+    summary: 'Delete a custom certificate',
+    params,
+    response: { 204: DELETED },
     handler: async ({ params: { name } }, reply) => {
       const admin = gatewayAdmin()
       if (!(await admin.removeCertificate(name))) {
@@ -300,16 +249,11 @@ function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): 
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/certificates/:name/renew',
-    schema: {
-      operationId: 'renewHostCertificate',
-      summary: 'Order a new certificate for a hostname from the public CA now',
-      tags,
-      params,
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Ordered' }) }),
-    },
+  route('POST /api/certificates/{name}/renew', {
+    operationId: 'renewHostCertificate',
+    summary: 'Order a new certificate for a hostname from the public CA now',
+    params,
+    response: { 204: noBody('Ordered') },
     handler: async ({ params: { name } }, reply) => {
       if (!gatewayAdmin().renewCertificate(name)) {
         throw unknown(
@@ -324,15 +268,12 @@ function registerCertificateRoutes(app: App, gatewayAdmin: () => GatewayAdmin): 
 }
 
 function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => GatewayAdmin): void {
-  app.route({
-    method: 'GET',
-    url: '/api/gateways',
-    schema: {
-      operationId: 'listGateways',
-      summary: 'List gateways: the nodes that accept external requests',
-      tags,
-      response: responses({ 200: GATEWAYS }),
-    },
+  const route = routesOf(app, 'hosts')
+
+  route('GET /api/gateways', {
+    operationId: 'listGateways',
+    summary: 'List gateways: the nodes that accept external requests',
+    response: { 200: GATEWAYS },
     handler: async () => {
       const admin = gatewayAdmin()
       const former = admin
@@ -348,17 +289,12 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
     },
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/gateways/:id',
-    schema: {
-      operationId: 'setGateway',
-      summary: 'Make a node a gateway, or change its gateway settings',
-      tags,
-      params: z.object({ id: z.string() }),
-      body: setGatewayBody(isAddressRange),
-      response: responses({ 200: GATEWAY }),
-    },
+  route('PUT /api/gateways/{id}', {
+    operationId: 'setGateway',
+    summary: 'Make a node a gateway, or change its gateway settings',
+    params: z.object({ id: z.string() }),
+    body: setGatewayBody(isAddressRange),
+    response: { 200: GATEWAY },
     handler: async ({ params: { id: nodeId }, body }) => {
       const admin = gatewayAdmin()
       if (!needs.membership.get(nodeId)) {
@@ -382,16 +318,11 @@ function registerGatewayRoutes(app: App, needs: RouteNeeds, gatewayAdmin: () => 
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/gateways/:id',
-    schema: {
-      operationId: 'removeGateway',
-      summary: 'Stop using a node as a gateway',
-      tags,
-      params: z.object({ id: z.string() }),
-      response: responses({ 204: DELETED }),
-    },
+  route('DELETE /api/gateways/{id}', {
+    operationId: 'removeGateway',
+    summary: 'Stop using a node as a gateway',
+    params: z.object({ id: z.string() }),
+    response: { 204: DELETED },
     handler: async ({ params: { id: nodeId } }, reply) => {
       const admin = gatewayAdmin()
       if (!(await admin.removeGateway(nodeId))) {

@@ -5,7 +5,7 @@ import { isServiceAccountToken } from '../../access/tokens/service-account-token
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { HOST_SIGN_IN } from './schemas.ts'
 import { SIGN_IN_AT_HOST_BODY } from './requests.ts'
 import { servicesAt } from '../../access/hosts/host-rights.ts'
@@ -16,18 +16,15 @@ export function registerHostSignInRoute(
   app: App,
   { hostSignIns, tokenIssuer, membership, gatewayAdmin }: RouteNeeds,
 ): void {
-  app.route({
-    method: 'POST',
-    url: '/auth/hosts',
-    schema: {
-      operationId: 'signInAtHost',
-      summary: 'Sign the current user in to a host that requires sign-in',
-      description:
-        'The returned URL can be used only once and expires after a minute. It works only in the browser that was redirected from the host.',
-      tags: ['access'],
-      body: SIGN_IN_AT_HOST_BODY,
-      response: responses({ 200: HOST_SIGN_IN }),
-    },
+  const route = routesOf(app, 'access')
+
+  route('POST /auth/hosts', {
+    operationId: 'signInAtHost',
+    summary: 'Sign the current user in to a host that requires sign-in',
+    description:
+      'The returned URL can be used only once and expires after a minute. It works only in the browser that was redirected from the host.',
+    body: SIGN_IN_AT_HOST_BODY,
+    response: { 200: HOST_SIGN_IN },
     handler: async (request) => {
       const { body, caller, headers } = request
       if (!hostSignIns || !tokenIssuer) throw coordinatorOnly(membership, 'sign users in')

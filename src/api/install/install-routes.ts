@@ -6,7 +6,8 @@ import { otherLeaderAddress } from '../../base/cluster/coordinator-addresses.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses, bodyOf, HEX_256 } from '../server/response-schemas.ts'
+import { bodyOf, HEX_256 } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { ARCHITECTURES } from '../../base/system/architecture.ts'
 import type { ReleaseDownload } from './machine-installer.ts'
 
@@ -20,56 +21,41 @@ const ARCHITECTURE = z
 
 /** Routes that install P2P Core on a new machine (docs/internals/install.md). Coordinator only. */
 export function registerInstallRoutes(app: App, { machineInstaller, membership }: RouteNeeds): void {
+  const route = routesOf(app, 'joining')
   const installer = coordinatorPart(machineInstaller, membership, 'distribute P2P Core to new machines')
-  const tags = ['joining']
 
-  app.route({
-    method: 'GET',
-    url: '/install',
-    schema: {
-      operationId: 'getInstallScript',
-      summary: 'Get the shell script that installs a worker on a machine',
-      description: 'The script needs a join token in P2P_JOIN_TOKEN. `p2p token create` prints the complete command.',
-      tags,
-      response: responses({ 200: bodyOf('text/x-shellscript', 'The script') }),
-    },
+  route('GET /install', {
+    operationId: 'getInstallScript',
+    summary: 'Get the shell script that installs a worker on a machine',
+    description: 'The script needs a join token in P2P_JOIN_TOKEN. `p2p token create` prints the complete command.',
+    response: { 200: bodyOf('text/x-shellscript', 'The script') },
     handler: async (request, reply) => {
       const script = await installer().script(addressOf(request.host))
       return reply.type('text/x-shellscript; charset=utf-8').header('cache-control', 'no-store').send(script)
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/install/program',
-    schema: {
-      operationId: 'downloadProgram',
-      summary: 'Download P2P Core and its Node.js runtime for Linux',
-      tags,
-      body: z.strictObject({
-        credential: HEX_256.register(SCHEMA_DOCS, {
-          description:
-            'SHA-256 of a string that consists of `p2p-core program ` and the last part of a join token. Downloading does not use up the token',
-        }),
-        architecture: ARCHITECTURE,
+  route('POST /install/program', {
+    operationId: 'downloadProgram',
+    summary: 'Download P2P Core and its Node.js runtime for Linux',
+    body: z.strictObject({
+      credential: HEX_256.register(SCHEMA_DOCS, {
+        description:
+          'SHA-256 of a string that consists of `p2p-core program ` and the last part of a join token. Downloading does not use up the token',
       }),
-      response: responses({ 200: bodyOf('application/gzip', 'A tar archive') }),
-    },
+      architecture: ARCHITECTURE,
+    }),
+    response: { 200: bodyOf('application/gzip', 'A tar archive') },
     handler: async ({ body }, reply) =>
       sendRelease(reply, await installer().download(body.credential, body.architecture)),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/install/cli',
-    schema: {
-      operationId: 'downloadCli',
-      summary: 'Download the same archive with a deploy token, for the `p2p` command of a CI job',
-      description: 'The header `p2p-sha256` has its checksum. A standby redirects to the leader.',
-      tags,
-      querystring: z.strictObject({ architecture: ARCHITECTURE }),
-      response: responses({ 200: bodyOf('application/gzip', 'A tar archive') }),
-    },
+  route('GET /install/cli', {
+    operationId: 'downloadCli',
+    summary: 'Download the same archive with a deploy token, for the `p2p` command of a CI job',
+    description: 'The header `p2p-sha256` has its checksum. A standby redirects to the leader.',
+    querystring: z.strictObject({ architecture: ARCHITECTURE }),
+    response: { 200: bodyOf('application/gzip', 'A tar archive') },
     handler: async ({ query, url, host }, reply) => {
       // Unlike `p2p`, curl cannot find the leader by itself.
       const leader = otherLeaderAddress(membership, host)

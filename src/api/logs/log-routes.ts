@@ -20,7 +20,8 @@ import {
   logFilterOf,
   logLineText,
 } from '../../telemetry/contract/log-schemas.ts'
-import { responses, bodyOf } from '../server/response-schemas.ts'
+import { bodyOf } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { FOLLOW_LOGS_QUERY } from './requests.ts'
 import { sourcesFor } from '../../access/rights/scoped-sources.ts'
 
@@ -37,8 +38,8 @@ interface LogEventsNeeds extends StreamLifetimeNeeds {
  * any other lines.
  */
 export function registerLogRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'logs')
   const { clock, random, membership, services, feed } = needs
-  const tags = ['logs']
   const self = (): string => membership.self().record.nodeId
 
   /** Calls a log collector on behalf of the caller, choosing the collector that has the requested node's lines. */
@@ -74,18 +75,13 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
     return [...new Set([...liveNodes, ...stored])].sort()
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/logs',
-    schema: {
-      operationId: 'listLogs',
-      summary: 'List log lines, newest first',
-      description:
-        "A coordinator has the lines of all nodes, in the order in which it stored them. Each node's lines stay in their original order. A worker has only its own last `max_log_entries` lines, and queries a coordinator for the lines of other nodes. When new lines arrive, pages requested by `offset` shift, but pages requested by `cursor` do not.",
-      tags,
-      querystring: LOG_FILTER,
-      response: responses({ 200: LOGS }),
-    },
+  route('GET /api/logs', {
+    operationId: 'listLogs',
+    summary: 'List log lines, newest first',
+    description:
+      "A coordinator has the lines of all nodes, in the order in which it stored them. Each node's lines stay in their original order. A worker has only its own last `max_log_entries` lines, and queries a coordinator for the lines of other nodes. When new lines arrive, pages requested by `offset` shift, but pages requested by `cursor` do not.",
+    querystring: LOG_FILTER,
+    response: { 200: LOGS },
     handler: async (request, reply) => {
       const { logs } = sourcesFor(needs, request.rights)
       if (!logs) {
@@ -97,20 +93,15 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/logs/events',
+  route('GET /api/logs/events', {
     // Disable HEAD: the response would have no useful headers, and its endless body would have to be discarded.
     exposeHeadRoute: false,
-    schema: {
-      operationId: 'followLogs',
-      summary: 'Stream log lines as server-sent events; coordinator only',
-      description:
-        'Each `lines` event is an array of lines, oldest first, in the format of `GET /api/logs`. The event ID is the cursor of the last line in the event. A client that reconnects with `Last-Event-ID` therefore never skips or repeats a line, no matter how long it was disconnected. A keepalive comment is sent every 15 s. The stream closes within ten minutes; reconnect to continue. A slow client does not lose lines.',
-      tags,
-      querystring: FOLLOW_LOGS_QUERY,
-      response: responses({ 200: bodyOf('text/event-stream', 'Event stream, open until either side closes it') }),
-    },
+    operationId: 'followLogs',
+    summary: 'Stream log lines as server-sent events; coordinator only',
+    description:
+      'Each `lines` event is an array of lines, oldest first, in the format of `GET /api/logs`. The event ID is the cursor of the last line in the event. A client that reconnects with `Last-Event-ID` therefore never skips or repeats a line, no matter how long it was disconnected. A keepalive comment is sent every 15 s. The stream closes within ten minutes; reconnect to continue. A slow client does not lose lines.',
+    querystring: FOLLOW_LOGS_QUERY,
+    response: { 200: bodyOf('text/event-stream', 'Event stream, open until either side closes it') },
     handler: async (request, reply) => {
       const { logs } = sourcesFor(needs, request.rights)
       if (!logs) throw coordinatorOnly(membership, 'store the cluster log')
@@ -123,16 +114,11 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/logs/sources',
-    schema: {
-      operationId: 'listLogSources',
-      summary: 'List the nodes, loggers and levels that logs can be filtered by',
-      tags,
-      querystring: LOG_OWNER,
-      response: responses({ 200: LOG_SOURCES }),
-    },
+  route('GET /api/logs/sources', {
+    operationId: 'listLogSources',
+    summary: 'List the nodes, loggers and levels that logs can be filtered by',
+    querystring: LOG_OWNER,
+    response: { 200: LOG_SOURCES },
     handler: async (request) => {
       const sources = await callCollector('get_log_sources', request.query, { request, answer: LOG_SOURCES })
       const { hasService } = request.rights.visible()
@@ -141,16 +127,11 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/logs',
-    schema: {
-      operationId: 'clearLogs',
-      summary: 'Delete the log lines of one node or all nodes. A new log line records who deleted them',
-      tags,
-      querystring: LOG_OWNER,
-      response: responses({ 200: LOGS_CLEARED }),
-    },
+  route('DELETE /api/logs', {
+    operationId: 'clearLogs',
+    summary: 'Delete the log lines of one node or all nodes. A new log line records who deleted them',
+    querystring: LOG_OWNER,
+    response: { 200: LOGS_CLEARED },
     handler: async (request) => {
       const options = { request, answer: LOGS_CLEARED, waitMs: CLEAR_MS_MAX }
       // Each of several coordinators has its own copy of the lines, which would reappear after a failover.

@@ -12,12 +12,12 @@ import {
 import { ClusterTraces } from '../../telemetry/index.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 
 /** Routes for traces, and for the map of calls. */
 export function registerTraceRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'logs')
   const { clock, random, membership, services: calls } = needs
-  const tags = ['logs']
 
   function tracesFor({ rights }: FastifyRequest): ClusterTraces {
     const { logs } = sourcesFor(needs, rights)
@@ -28,48 +28,33 @@ export function registerTraceRoutes(app: App, needs: RouteNeeds): void {
     return new ClusterTraces({ clock, random, membership, calls, logs, visible, historyStartMs })
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/traces',
-    schema: {
-      operationId: 'listTraces',
-      summary: 'List the kept traces of failed and slow requests, newest first',
-      tags,
-      querystring: TRACES_QUERY,
-      response: responses({ 200: KEPT_TRACES }),
-    },
+  route('GET /api/traces', {
+    operationId: 'listTraces',
+    summary: 'List the kept traces of failed and slow requests, newest first',
+    querystring: TRACES_QUERY,
+    response: { 200: KEPT_TRACES },
     handler: async (request) => {
       const traces = await tracesFor(request).list(request.query)
       return request.rights.withoutForeignNames({ traces })
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/traces/:id',
-    schema: {
-      operationId: 'getTrace',
-      summary: "Show a trace's steps, with their logs and errors",
-      description: 'A trace that was not kept is available for as long as the nodes remember its calls.',
-      tags,
-      params: TRACE_PARAMS,
-      response: responses({ 200: TRACE }),
-    },
+  route('GET /api/traces/{id}', {
+    operationId: 'getTrace',
+    summary: "Show a trace's steps, with their logs and errors",
+    description: 'A trace that was not kept is available for as long as the nodes remember its calls.',
+    params: TRACE_PARAMS,
+    response: { 200: TRACE },
     handler: async (request) =>
       request.rights.withoutForeignNames(await tracesFor(request).getSettled(request.params.id)),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/flows',
-    schema: {
-      operationId: 'listFlows',
-      summary: 'List which services call which, with rates, errors and times',
-      description: 'It covers the last five minutes, or less on a node that has handled over 65,536 calls in them.',
-      tags,
-      querystring: FLOWS_QUERY,
-      response: responses({ 200: FLOWS }),
-    },
+  route('GET /api/flows', {
+    operationId: 'listFlows',
+    summary: 'List which services call which, with rates, errors and times',
+    description: 'It covers the last five minutes, or less on a node that has handled over 65,536 calls in them.',
+    querystring: FLOWS_QUERY,
+    response: { 200: FLOWS },
     handler: (request) => tracesFor(request).flows(request.query.service),
   })
 }

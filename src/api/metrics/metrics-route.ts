@@ -4,7 +4,7 @@ import { ROLES } from '../../base/cluster/identity.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { metricsDocument } from './metrics-document.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { GET_METRICS_QUERY } from './requests.ts'
 
 const METRICS_TARGETS = z.array(
@@ -15,25 +15,21 @@ const PROMETHEUS_TYPE = 'text/plain; version=0.0.4; charset=utf-8'
 
 /** Routes that serve this node's metrics (as Prometheus text or JSON) and that let Prometheus discover the other nodes. */
 export function registerMetricsRoute(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'metrics')
   let registry: Promise<Registry> | undefined
 
-  app.route({
-    method: 'GET',
-    url: '/metrics',
-    schema: {
-      operationId: 'getMetrics',
-      summary: 'Get metrics in the Prometheus text format or as JSON',
-      tags: ['metrics'],
-      querystring: GET_METRICS_QUERY,
-      response: responses({
-        200: {
-          description: 'All metrics of this node',
-          content: {
-            [PROMETHEUS_TYPE]: { schema: z.string() },
-            'application/json': { schema: z.record(z.string(), z.unknown()) },
-          },
+  route('GET /metrics', {
+    operationId: 'getMetrics',
+    summary: 'Get metrics in the Prometheus text format or as JSON',
+    querystring: GET_METRICS_QUERY,
+    response: {
+      200: {
+        description: 'All metrics of this node',
+        content: {
+          [PROMETHEUS_TYPE]: { schema: z.string() },
+          'application/json': { schema: z.record(z.string(), z.unknown()) },
         },
-      }),
+      },
     },
     handler: async (request, reply) => {
       if (request.query.format === 'json') return reply.type('application/json').send(metricsDocument(needs))
@@ -42,15 +38,10 @@ export function registerMetricsRoute(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/metrics/targets',
-    schema: {
-      operationId: 'listMetricsTargets',
-      summary: "List the cluster's nodes as Prometheus targets (HTTP service discovery)",
-      tags: ['metrics'],
-      response: responses({ 200: METRICS_TARGETS }),
-    },
+  route('GET /metrics/targets', {
+    operationId: 'listMetricsTargets',
+    summary: "List the cluster's nodes as Prometheus targets (HTTP service discovery)",
+    response: { 200: METRICS_TARGETS },
     // A stopped node remains a scrape target until a user runs "p2p nodes remove". Otherwise the node would vanish from graphs every time it
     // restarts.
     handler: async () =>

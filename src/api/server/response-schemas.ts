@@ -42,3 +42,8 @@ export function bodyOf<T extends string>(contentType: T, description: string) {
   const schema: z.ZodType<string | Uint8Array | Readable> = z.string()
   return { description, content: { [contentType]: { schema } } as Record<T, { schema: typeof schema }> }
 }
+
+/** Describes a response without a body. */
+export function noBody(description: string): z.ZodUndefined {
+  return z.undefined().register(SCHEMA_DOCS, { description })
+}

@@ -1,6 +1,5 @@
 import { z } from 'zod'
 import { principalLabel } from '../../base/cluster/identity.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
   BACKUP_KEY,
@@ -29,20 +28,22 @@ import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import type { Scope } from '../../access/rights/scope.ts'
 import { restoreLimit } from '../../access/projects/service-rights.ts'
 
-const ONE = { tags: ['deployments'], params: z.object({ name: SERVICE_NAME }) }
-const DEFAULT = { tags: ONE.tags, response: responses({ 200: DEFAULT_BACKUPS }) }
+const PARAMS = z.object({ name: SERVICE_NAME })
+const DEFAULT = { response: { 200: DEFAULT_BACKUPS } }
 const STARTS = {
-  ...ONE,
+  params: PARAMS,
   description: 'The operation continues in the background. `GET /api/backups/{name}` has its progress and result.',
-  response: responses({ 202: BACKUP_OPERATION }),
+  response: { 202: BACKUP_OPERATION },
 }
 
 /** Routes for the backups of service data. */
 export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const api = coordinatorPart(needs.serviceBackups, needs.membership, 'manage service backups')
   const restores = coordinatorPart(needs.operations, needs.membership, 'restore service backups')
   const listed = (scope: Scope) =>
@@ -50,21 +51,16 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       .list()
       .filter((directory) => scope.hasDirectory(directory))
 
-  app.route({
-    method: 'GET',
-    url: '/api/backups',
-    schema: {
-      operationId: 'listServiceBackups',
-      summary: 'List the data directories of all services with the state of their backups',
-      tags: ONE.tags,
-      response: responses({ 200: SERVICE_BACKUP_LIST }),
-    },
+  route('GET /api/backups', {
+    operationId: 'listServiceBackups',
+    summary: 'List the data directories of all services with the state of their backups',
+    response: { 200: SERVICE_BACKUP_LIST },
     handler: async ({ rights }) => ({ directories: listed(rights.visible()) }),
   })
-  app.route({
-    method: 'GET',
-    url: '/api/default-backups',
-    schema: { ...DEFAULT, operationId: 'getDefaultBackups', summary: 'Get how new databases are backed up' },
+  route('GET /api/default-backups', {
+    ...DEFAULT,
+    operationId: 'getDefaultBackups',
+    summary: 'Get how new databases are backed up',
     handler: async ({ rights }) => {
       const all = api().getDefault()
       if (rights.seesAll) return all
@@ -76,55 +72,44 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       }
     },
   })
-  app.route({
-    method: 'PUT',
-    url: '/api/default-backups',
-    schema: {
-      ...DEFAULT,
-      operationId: 'setDefaultBackups',
-      summary: 'Check a destination, and back up every new database there',
-      body: SET_DEFAULT_BACKUPS,
-    },
+  route('PUT /api/default-backups', {
+    ...DEFAULT,
+    operationId: 'setDefaultBackups',
+    summary: 'Check a destination, and back up every new database there',
+    body: SET_DEFAULT_BACKUPS,
     handler: async (request) => {
       request.actNote = destinationNote(request.body.settings)
       return api().setDefault(request.body.settings, principalLabel(request.caller))
     },
   })
-  app.route({
-    method: 'DELETE',
-    url: '/api/default-backups',
-    schema: { ...DEFAULT, operationId: 'clearDefaultBackups', summary: 'Give new databases no backups' },
+  route('DELETE /api/default-backups', {
+    ...DEFAULT,
+    operationId: 'clearDefaultBackups',
+    summary: 'Give new databases no backups',
     handler: async ({ caller }) => api().setDefault(undefined, principalLabel(caller)),
   })
-  app.route({
-    method: 'GET',
-    url: '/api/backups/:name',
-    schema: {
-      ...ONE,
-      operationId: 'getServiceBackups',
-      summary: "List a data directory's backups",
-      response: responses({ 200: SERVICE_BACKUP_DETAILS }),
-    },
+  route('GET /api/backups/{name}', {
+    operationId: 'getServiceBackups',
+    summary: "List a data directory's backups",
+    params: PARAMS,
+    response: { 200: SERVICE_BACKUP_DETAILS },
     handler: async ({ params }) => api().get(params.name),
   })
-  app.route({
-    method: 'PUT',
-    url: '/api/backups/:name',
-    schema: { ...STARTS, operationId: 'setServiceBackups', summary: 'Schedule backups', body: SET_BACKUPS },
+  route('PUT /api/backups/{name}', {
+    ...STARTS,
+    operationId: 'setServiceBackups',
+    summary: 'Schedule backups',
+    body: SET_BACKUPS,
     handler: async (request, reply) => {
       request.actNote = destinationNote(request.body.settings)
       return reply.code(202).send(await api().set(request.params.name, request.body, principalLabel(request.caller)))
     },
   })
-  app.route({
-    method: 'DELETE',
-    url: '/api/backups/:name',
-    schema: {
-      ...ONE,
-      operationId: 'unsetServiceBackups',
-      summary: 'End the schedule, and keep the backups and their key',
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'No longer scheduled' }) }),
-    },
+  route('DELETE /api/backups/{name}', {
+    operationId: 'unsetServiceBackups',
+    summary: 'End the schedule, and keep the backups and their key',
+    params: PARAMS,
+    response: { 204: noBody('No longer scheduled') },
     handler: async ({ params, caller }, reply) => {
       await api().unset(params.name, principalLabel(caller))
       return reply.code(204).send(undefined)
@@ -134,46 +119,34 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
     ['run', 'Make a backup now'],
     ['verify', 'Restore the newest backup into a temporary server'],
   ] as const) {
-    app.route({
-      method: 'POST',
-      url: `/api/backups/:name/${action}`,
-      schema: { ...STARTS, operationId: `${action}ServiceBackup`, summary },
+    route(`POST /api/backups/{name}/${action}`, {
+      ...STARTS,
+      operationId: `${action}ServiceBackup`,
+      summary,
       handler: async ({ params, caller }, reply) =>
         reply.code(202).send(await api()[action](params.name, principalLabel(caller))),
     })
   }
-  app.route({
-    method: 'POST',
-    url: '/api/backups/:name/default',
-    schema: {
-      ...STARTS,
-      operationId: 'applyDefaultBackups',
-      summary: 'Give existing data the backups that new data gets',
-    },
+  route('POST /api/backups/{name}/default', {
+    ...STARTS,
+    operationId: 'applyDefaultBackups',
+    summary: 'Give existing data the backups that new data gets',
     handler: async ({ params, caller }, reply) =>
       reply.code(202).send(await api().applyDefault(params.name, principalLabel(caller))),
   })
-  app.route({
-    method: 'POST',
-    url: '/api/backups/:name/scan',
-    schema: {
-      ...STARTS,
-      operationId: 'scanServiceBackups',
-      summary: 'Read the list of backups from the repository',
-      body: SCAN_BACKUPS,
-    },
+  route('POST /api/backups/{name}/scan', {
+    ...STARTS,
+    operationId: 'scanServiceBackups',
+    summary: 'Read the list of backups from the repository',
+    body: SCAN_BACKUPS,
     handler: async ({ params, body, caller }, reply) =>
       reply.code(202).send(await api().scan(params.name, body, principalLabel(caller))),
   })
-  app.route({
-    method: 'POST',
-    url: '/api/backups/:name/restore',
-    schema: {
-      ...STARTS,
-      operationId: 'restoreServiceBackup',
-      summary: 'Replace one data directory with a backup',
-      body: RESTORE_BACKUP,
-    },
+  route('POST /api/backups/{name}/restore', {
+    ...STARTS,
+    operationId: 'restoreServiceBackup',
+    summary: 'Replace one data directory with a backup',
+    body: RESTORE_BACKUP,
     handler: async (request, reply) => {
       const { params, body, caller } = request
       const limit = restoreLimit(request.rights, body.into)
@@ -181,86 +154,57 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       return reply.code(202).send(await restores().restoreDirectory(params.name, body, principalLabel(caller), limit))
     },
   })
-  app.route({
-    method: 'PUT',
-    url: '/api/backups',
-    schema: {
-      operationId: 'changeServiceBackups',
-      summary: 'Schedule the backups of several data directories, or end their schedules',
-      tags: ONE.tags,
-      body: CHANGE_BACKUPS,
-      response: responses({ 202: STARTED_BACKUPS }),
-    },
+  route('PUT /api/backups', {
+    operationId: 'changeServiceBackups',
+    summary: 'Schedule the backups of several data directories, or end their schedules',
+    body: CHANGE_BACKUPS,
+    response: { 202: STARTED_BACKUPS },
     handler: async (request, reply) => {
       const { names, set } = request.body
       request.actNote = `${names.join(', ')} ${set ? destinationNote(set.settings) : 'no longer scheduled'}`
       return reply.code(202).send(await api().changeAll(request.body, principalLabel(request.caller)))
     },
   })
-  app.route({
-    method: 'POST',
-    url: '/api/backups',
-    schema: {
-      operationId: 'startServiceBackups',
-      summary: 'Back up several data directories as one restore point, or test their backups',
-      tags: ONE.tags,
-      body: START_BACKUPS,
-      response: responses({ 202: STARTED_BACKUPS }),
-    },
+  route('POST /api/backups', {
+    operationId: 'startServiceBackups',
+    summary: 'Back up several data directories as one restore point, or test their backups',
+    body: START_BACKUPS,
+    response: { 202: STARTED_BACKUPS },
     handler: async (request, reply) => {
       request.actNote = `${request.body.action} ${request.body.names.join(', ')}`
       for (const name of request.body.names) request.rights.requireTarget('POST /api/backups/{name}/run', name)
       return reply.code(202).send(await api().startAll(request.body, principalLabel(request.caller)))
     },
   })
-  app.route({
-    method: 'GET',
-    url: '/api/backups/:name/restore-points',
-    schema: {
-      ...ONE,
-      operationId: 'listRestorePoints',
-      summary: 'List the restore points of a project or service',
-      response: responses({ 200: RESTORE_POINTS }),
-    },
+  route('GET /api/backups/{name}/restore-points', {
+    operationId: 'listRestorePoints',
+    summary: 'List the restore points of a project or service',
+    params: PARAMS,
+    response: { 200: RESTORE_POINTS },
     handler: async ({ params }) => ({ restore_points: restores().restorePoints(params.name) }),
   })
-  app.route({
-    method: 'POST',
-    url: '/api/repairs/plan',
-    schema: {
-      operationId: 'planRepair',
-      summary: 'Say where the data of lost nodes comes back from',
-      tags: ONE.tags,
-      body: REPAIR_REQUEST,
-      response: responses({ 200: REPAIR_PLAN }),
-    },
+  route('POST /api/repairs/plan', {
+    operationId: 'planRepair',
+    summary: 'Say where the data of lost nodes comes back from',
+    body: REPAIR_REQUEST,
+    response: { 200: REPAIR_PLAN },
     handler: async ({ body }) => restores().planRepair(body),
   })
-  app.route({
-    method: 'POST',
-    url: '/api/restores/plan',
-    schema: {
-      operationId: 'planRestore',
-      summary: 'Check a restore, and say what it would replace',
-      tags: ONE.tags,
-      body: RESTORE_REQUEST,
-      response: responses({ 200: RESTORE_PLAN }),
-    },
+  route('POST /api/restores/plan', {
+    operationId: 'planRestore',
+    summary: 'Check a restore, and say what it would replace',
+    body: RESTORE_REQUEST,
+    response: { 200: RESTORE_PLAN },
     handler: async ({ body, rights }) => {
       const limit = restoreLimit(rights, body.name, body.into)
       return restores().planRestore(body, limit)
     },
   })
-  app.route({
-    method: 'POST',
-    url: '/api/restores',
-    schema: {
-      operationId: 'restore',
-      summary: 'Replace all data of a project or service with its backups, or none of it',
-      tags: ONE.tags,
-      body: RESTORE_REQUEST,
-      response: responses({ 202: OPERATION }),
-    },
+  route('POST /api/restores', {
+    operationId: 'restore',
+    summary: 'Replace all data of a project or service with its backups, or none of it',
+    body: RESTORE_REQUEST,
+    response: { 202: OPERATION },
     handler: async (request, reply) => {
       const { body, caller } = request
       const limit = restoreLimit(request.rights, body.name, body.into)
@@ -268,16 +212,11 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       return reply.code(202).send(toSnakeCase(await restores().restore(body, principalLabel(caller), limit)))
     },
   })
-  app.route({
-    method: 'POST',
-    url: '/api/data/upgrades',
-    schema: {
-      operationId: 'upgradeData',
-      summary: 'Deploy another major version of PostgreSQL, and convert its data',
-      tags: ONE.tags,
-      body: DATA_UPGRADE,
-      response: responses({ 202: OPERATION }),
-    },
+  route('POST /api/data/upgrades', {
+    operationId: 'upgradeData',
+    summary: 'Deploy another major version of PostgreSQL, and convert its data',
+    body: DATA_UPGRADE,
+    response: { 202: OPERATION },
     handler: async (request, reply) => {
       const { body, caller } = request
       request.actNote = `${body.service} to ${body.artifact}`
@@ -285,16 +224,12 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
       return reply.code(202).send(toSnakeCase(operation))
     },
   })
-  app.route({
+  route('POST /api/backups/{name}/key', {
     // Not GET, so that the audit log records who has seen the key.
-    method: 'POST',
-    url: '/api/backups/:name/key',
-    schema: {
-      ...ONE,
-      operationId: 'getServiceBackupKey',
-      summary: 'Get the location and password of the restic repository',
-      response: responses({ 200: BACKUP_KEY }),
-    },
+    operationId: 'getServiceBackupKey',
+    summary: 'Get the location and password of the restic repository',
+    params: PARAMS,
+    response: { 200: BACKUP_KEY },
     handler: async ({ params }) => api().key(params.name),
   })
 }

@@ -14,7 +14,7 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { registerDataRoutes } from './data-routes.ts'
 import { registerExecRoute } from './exec-route.ts'
 import { registerForwardRoute } from './forward-route.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { CONTROL_SERVICE_BODY } from './requests.ts'
 
 /** Maximum time that a request waits. The service itself may take longer to stop and start, within its own limits. */
@@ -30,24 +30,21 @@ export function registerControlRoutes(app: App, needs: RouteNeeds): void {
 }
 
 function registerServiceControl(app: App, { clock, membership, nodeControl }: RouteNeeds): void {
+  const route = routesOf(app, 'services')
+
   async function control(request: FastifyRequest, nodeId: string, service: string, action: ControlRequest['action']) {
     const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + CONTROL_MS_MAX }
     await nodeControl.control({ nodeId, service, action }, context)
     return { success: true as const, worker_id: nodeId, service_name: service, action }
   }
 
-  app.route({
-    method: 'POST',
-    url: '/api/dashboard/control-service',
-    schema: {
-      operationId: 'controlService',
-      summary: 'Start, stop or restart a service on one node',
-      description:
-        'Returns when the action has completed. A service stopped this way stays stopped on that node, even after the node restarts. To stop a service on all nodes, use `POST /api/deployments/{service}/stop`.',
-      tags: ['services'],
-      body: CONTROL_SERVICE_BODY,
-      response: responses({ 200: CONTROLLED_SERVICE }),
-    },
+  route('POST /api/dashboard/control-service', {
+    operationId: 'controlService',
+    summary: 'Start, stop or restart a service on one node',
+    description:
+      'Returns when the action has completed. A service stopped this way stays stopped on that node, even after the node restarts. To stop a service on all nodes, use `POST /api/deployments/{service}/stop`.',
+    body: CONTROL_SERVICE_BODY,
+    response: { 200: CONTROLLED_SERVICE },
     handler: async (request) => {
       const { worker_id: requested, service_name: service, action } = request.body
       request.rights.own().requireService(service)
@@ -58,39 +55,30 @@ function registerServiceControl(app: App, { clock, membership, nodeControl }: Ro
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/services/:name/restart',
-    schema: {
-      operationId: 'restartService',
-      summary:
-        'Restart a service on this node. If two instances can run at once, the new instance starts before the old one stops',
-      tags: ['services'],
-      params: z.object({ name: SERVICE_NAME }),
-      response: responses({ 200: CONTROLLED_SERVICE }),
-    },
+  route('POST /services/{name}/restart', {
+    operationId: 'restartService',
+    summary:
+      'Restart a service on this node. If two instances can run at once, the new instance starts before the old one stops',
+    params: z.object({ name: SERVICE_NAME }),
+    response: { 200: CONTROLLED_SERVICE },
     handler: async (request) => control(request, membership.self().record.nodeId, request.params.name, 'restart'),
   })
 }
 
 function registerDraining(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const { membership } = needs
   const operations = coordinatorPart(needs.operations, membership, 'manage deployments')
   const common = {
-    tags: ['deployments'],
     params: z.object({ id: z.string().min(1).max(128) }),
-    response: responses({ 200: DRAINED_NODE }),
+    response: { 200: DRAINED_NODE },
   }
-  app.route({
-    method: 'POST',
-    url: '/api/nodes/:id/drain',
-    schema: {
-      ...common,
-      operationId: 'drainNode',
-      summary: 'Move all deployed services and their data off a node, and place nothing on it until it is undrained',
-      querystring: DRAIN_QUERY,
-      response: responses({ 200: DRAINING_NODE }),
-    },
+  route('POST /api/nodes/{id}/drain', {
+    ...common,
+    operationId: 'drainNode',
+    summary: 'Move all deployed services and their data off a node, and place nothing on it until it is undrained',
+    querystring: DRAIN_QUERY,
+    response: { 200: DRAINING_NODE },
     handler: async ({ params: { id }, query, caller }) => {
       const drains = operations()
       requireMember(membership, id)
@@ -98,10 +86,10 @@ function registerDraining(app: App, needs: RouteNeeds): void {
       return { node_id: id, is_draining: true, operation: toSnakeCase(operation) }
     },
   })
-  app.route({
-    method: 'POST',
-    url: '/api/nodes/:id/undrain',
-    schema: { ...common, operationId: 'undrainNode', summary: 'Allow services to be placed on a node again' },
+  route('POST /api/nodes/{id}/undrain', {
+    ...common,
+    operationId: 'undrainNode',
+    summary: 'Allow services to be placed on a node again',
     handler: async ({ params: { id }, caller }) => {
       const drains = operations()
       requireMember(membership, id)

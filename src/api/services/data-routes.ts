@@ -4,7 +4,6 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../base/cluster/identity.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { UNUSED_DATA_ID, UNUSED_DATA_LIST, VOLUMES } from '../../data/contract/unused-data.ts'
 import { SERVICE_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import {
@@ -18,7 +17,8 @@ import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { linesOf } from './exec-route.ts'
 import {
   KEEP_DATA_BODY,
@@ -47,21 +47,18 @@ const DOCS = {
 
 /** Routes for exporting and importing a service's data, and for its unused data. */
 export function registerDataRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
+
   registerUnusedDataRoutes(app, needs)
   registerKeepRoute(app, needs)
   for (const direction of DATA_DIRECTIONS) {
-    app.route({
-      method: 'POST',
-      url: `/api/deployments/:service/data/${direction}`,
-      schema: {
-        operationId: `${direction}Data`,
-        summary: DOCS[direction].summary,
-        description: `The response has the format of \`POST /services/{name}/exec\`. ${DOCS[direction].detail}. \`exit_code\` is 0 on success, 1 if nothing was changed, 2 if the transfer succeeded but the service is not running, and 3 if it is unknown which data the service has.`,
-        tags: ['deployments'],
-        params: z.object({ service: SERVICE_NAME }),
-        body: TRANSFER_DATA_BODY,
-        response: responses({ 200: COMMAND_EVENT }),
-      },
+    route(`POST /api/deployments/{service}/data/${direction}`, {
+      operationId: `${direction}Data`,
+      summary: DOCS[direction].summary,
+      description: `The response has the format of \`POST /services/{name}/exec\`. ${DOCS[direction].detail}. \`exit_code\` is 0 on success, 1 if nothing was changed, 2 if the transfer succeeded but the service is not running, and 3 if it is unknown which data the service has.`,
+      params: z.object({ service: SERVICE_NAME }),
+      body: TRANSFER_DATA_BODY,
+      response: { 200: COMMAND_EVENT },
       handler: async (request, reply) => {
         const { service } = request.params
         const { volume } = request.body
@@ -119,33 +116,24 @@ export async function streamTransfer(
 }
 
 function registerKeepRoute(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const operations = coordinatorPart(needs.operations, needs.membership, 'manage deployments')
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/data/keep/plan',
-    schema: {
-      operationId: 'previewKeepData',
-      summary: 'Preview which files would be moved into volumes, and what that would cost',
-      tags: ['deployments'],
-      params: z.object({ service: SERVICE_NAME }),
-      body: KEEP_DATA_BODY,
-      response: responses({ 200: KEEP_DATA_PREVIEW }),
-    },
+  route('POST /api/deployments/{service}/data/keep/plan', {
+    operationId: 'previewKeepData',
+    summary: 'Preview which files would be moved into volumes, and what that would cost',
+    params: z.object({ service: SERVICE_NAME }),
+    body: KEEP_DATA_BODY,
+    response: { 200: KEEP_DATA_PREVIEW },
     handler: ({ params, body }) => operations().previewKeep(params.service, body.from, body.into),
   })
-  app.route({
-    method: 'POST',
-    url: '/api/deployments/:service/data/keep',
-    schema: {
-      operationId: 'keepData',
-      summary: 'Move the databases and uploads that a service has written into volumes',
-      description:
-        'The service restarts. The files of its instances are merged. If they cannot be, nothing changes, unless `from` chooses one instance.',
-      tags: ['deployments'],
-      params: z.object({ service: SERVICE_NAME }),
-      body: KEEP_DATA_BODY,
-      response: responses({ 202: OPERATION }),
-    },
+  route('POST /api/deployments/{service}/data/keep', {
+    operationId: 'keepData',
+    summary: 'Move the databases and uploads that a service has written into volumes',
+    description:
+      'The service restarts. The files of its instances are merged. If they cannot be, nothing changes, unless `from` chooses one instance.',
+    params: z.object({ service: SERVICE_NAME }),
+    body: KEEP_DATA_BODY,
+    response: { 202: OPERATION },
     handler: async ({ params, body, caller }, reply) => {
       const operation = await operations().keepData(params.service, body.from, principalLabel(caller), body.into)
       return reply.code(202).send(toSnakeCase(operation))
@@ -154,20 +142,15 @@ function registerKeepRoute(app: App, needs: RouteNeeds): void {
 }
 
 function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'deployments')
   const api = coordinatorPart(needs.deployments, needs.membership, 'manage deployments')
-  const tags = ['deployments']
   const params = z.object({ service: SERVICE_NAME, id: UNUSED_DATA_ID })
-  const done = (description: string) => responses({ 204: z.undefined().register(SCHEMA_DOCS, { description }) })
-  app.route({
-    method: 'GET',
-    url: '/api/volumes',
-    schema: {
-      operationId: 'listVolumes',
-      summary: 'List all data of services, whether it is in use or not',
-      description: 'A member or a limited token sees only the data of its own projects and services.',
-      tags,
-      response: responses({ 200: VOLUMES }),
-    },
+
+  route('GET /api/volumes', {
+    operationId: 'listVolumes',
+    summary: 'List all data of services, whether it is in use or not',
+    description: 'A member or a limited token sees only the data of its own projects and services.',
+    response: { 200: VOLUMES },
     handler: async ({ rights }) => {
       const listed = await api().copies.listAll()
       const scope = rights.own()
@@ -175,16 +158,11 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
       return { ...listed, directories }
     },
   })
-  app.route({
-    method: 'GET',
-    url: '/api/data',
-    schema: {
-      operationId: 'listDataCopies',
-      summary: 'List the service data that is stored on a node but not in use',
-      tags,
-      querystring: UNUSED_DATA_QUERY,
-      response: responses({ 200: UNUSED_DATA_LIST }),
-    },
+  route('GET /api/data', {
+    operationId: 'listDataCopies',
+    summary: 'List the service data that is stored on a node but not in use',
+    querystring: UNUSED_DATA_QUERY,
+    response: { 200: UNUSED_DATA_LIST },
     handler: async ({ query, rights }) => {
       const scope = rights.own()
       const isOwn = (name: string): boolean => rights.has(scope, 'data', name)
@@ -194,34 +172,24 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
       return { ...listed, copies: listed.copies.filter(({ service }) => isOwn(service)) }
     },
   })
-  app.route({
-    method: 'POST',
-    url: '/api/data/:service/:id/restore',
-    schema: {
-      operationId: 'restoreDataCopy',
-      summary: 'Make a service use one of its unused data directories',
-      description:
-        'The service restarts on the node that holds the unused data. The data that it was using is set aside.',
-      tags,
-      params,
-      body: RESTORE_DATA_BODY,
-      response: done('Restored'),
-    },
+  route('POST /api/data/{service}/{id}/restore', {
+    operationId: 'restoreDataCopy',
+    summary: 'Make a service use one of its unused data directories',
+    description:
+      'The service restarts on the node that holds the unused data. The data that it was using is set aside.',
+    params,
+    body: RESTORE_DATA_BODY,
+    response: { 204: noBody('Restored') },
     handler: async ({ params: { service, id }, body, caller }, reply) => {
       await api().copies.restore(service, id, principalLabel(caller), body.from)
       return reply.code(204).send(undefined)
     },
   })
-  app.route({
-    method: 'DELETE',
-    url: '/api/data/:service/:id',
-    schema: {
-      operationId: 'deleteDataCopy',
-      summary: 'Permanently delete an unused data directory of a service',
-      tags,
-      params,
-      response: done('Deleted'),
-    },
+  route('DELETE /api/data/{service}/{id}', {
+    operationId: 'deleteDataCopy',
+    summary: 'Permanently delete an unused data directory of a service',
+    params,
+    response: { 204: noBody('Deleted') },
     handler: async ({ params: { service, id }, caller }, reply) => {
       await api().copies.delete(service, id, principalLabel(caller))
       return reply.code(204).send(undefined)

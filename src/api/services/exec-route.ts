@@ -20,7 +20,7 @@ import {
 } from '../../deploy/contract/service-command.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import type { App } from '../server/fastify-app.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { GIVE_COMMAND_INPUT_QUERY, RUN_COMMAND_BODY } from './requests.ts'
 
 /** Idle timeout. The command's overall time limit comes from the request. */
@@ -38,20 +38,16 @@ const INPUT_TYPE = 'application/octet-stream'
 
 /** Routes for running a command in a service's environment. */
 export function registerExecRoute(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'services')
   const { clock, services, secrets } = needs
-  app.route({
-    method: 'POST',
-    url: '/services/:name/exec',
-    schema: {
-      operationId: 'runCommand',
-      summary: "Run a command with a service's directory, configuration, secrets and permissions",
-      description:
-        "The response is newline-delimited JSON (application/x-ndjson). It contains the command's output in base64, sent as it is produced, followed by `exit_code`. The command is killed if the connection closes. The command is recorded in the audit log, without the service's secrets and recognisable passwords.",
-      tags: ['services'],
-      params: z.object({ name: SERVICE_NAME }),
-      body: RUN_COMMAND_BODY,
-      response: responses({ 200: COMMAND_EVENT }),
-    },
+  route('POST /services/{name}/exec', {
+    operationId: 'runCommand',
+    summary: "Run a command with a service's directory, configuration, secrets and permissions",
+    description:
+      "The response is newline-delimited JSON (application/x-ndjson). It contains the command's output in base64, sent as it is produced, followed by `exit_code`. The command is killed if the connection closes. The command is recorded in the audit log, without the service's secrets and recognisable passwords.",
+    params: z.object({ name: SERVICE_NAME }),
+    body: RUN_COMMAND_BODY,
+    response: { 200: COMMAND_EVENT },
     handler: async (request, reply) => {
       const { name } = request.params
       const { node, ...command } = request.body
@@ -66,19 +62,14 @@ export function registerExecRoute(app: App, needs: RouteNeeds): void {
     const scope: App = plugin.withTypeProvider<ZodTypeProvider>()
     scope.removeAllContentTypeParsers()
     scope.addContentTypeParser(INPUT_TYPE, { parseAs: 'buffer' }, async (_request: unknown, body: Buffer) => body)
-    scope.route({
-      method: 'PUT',
-      url: '/services/:name/exec/:run',
+    routesOf(scope, 'services')('PUT /services/{name}/exec/{run}', {
       bodyLimit: INPUT_PART_BYTES_MAX,
-      schema: {
-        operationId: 'giveCommandInput',
-        summary: 'Send standard input or a signal to a running command',
-        description: `Send at most ${INPUT_PART_BYTES_MAX} bytes as \`${INPUT_TYPE}\`, then continue from the returned \`offset\`. Bytes that are sent twice are delivered only once.`,
-        tags: ['services'],
-        params: z.object({ name: SERVICE_NAME, run: COMMAND_INPUT.shape.run }),
-        querystring: GIVE_COMMAND_INPUT_QUERY,
-        response: responses({ 200: COMMAND_INPUT_ACK }),
-      },
+      operationId: 'giveCommandInput',
+      summary: 'Send standard input or a signal to a running command',
+      description: `Send at most ${INPUT_PART_BYTES_MAX} bytes as \`${INPUT_TYPE}\`, then continue from the returned \`offset\`. Bytes that are sent twice are delivered only once.`,
+      params: z.object({ name: SERVICE_NAME, run: COMMAND_INPUT.shape.run }),
+      querystring: GIVE_COMMAND_INPUT_QUERY,
+      response: { 200: COMMAND_INPUT_ACK },
       handler: async (request) => {
         const { node, offset, is_last: isLast, signal } = request.query
         const body: unknown = request.body

@@ -6,22 +6,18 @@ import type { ServiceState } from '../../runtime/index.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { serviceDetails, serviceView } from '../cluster/node-view.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 
 /** Routes that describe this node's services. Method calls use `POST /rpc`. */
 export function registerServiceRoutes(app: App, { services, serviceHost }: RouteNeeds): void {
+  const route = routesOf(app, 'services')
   const states = (): Map<string, ServiceState> =>
     new Map(serviceHost?.states().map((state) => [state.name, state] as const))
 
-  app.route({
-    method: 'GET',
-    url: '/services',
-    schema: {
-      operationId: 'listServices',
-      summary: "List this node's services by name",
-      tags: ['services'],
-      response: responses({ 200: SERVICES }),
-    },
+  route('GET /services', {
+    operationId: 'listServices',
+    summary: "List this node's services by name",
+    response: { 200: SERVICES },
     handler: async ({ rights }) => {
       const known = states()
       const { hasService } = rights.visible()
@@ -34,17 +30,12 @@ export function registerServiceRoutes(app: App, { services, serviceHost }: Route
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/services/:name',
-    schema: {
-      operationId: 'getService',
-      summary: 'Get a service on this node, including the schemas of its methods',
-      tags: ['services'],
-      params: z.object({ name: z.string() }),
-      querystring: GET_SERVICE_QUERY,
-      response: responses({ 200: SERVICE_DETAILS }),
-    },
+  route('GET /services/{name}', {
+    operationId: 'getService',
+    summary: 'Get a service on this node, including the schemas of its methods',
+    params: z.object({ name: z.string() }),
+    querystring: GET_SERVICE_QUERY,
+    response: { 200: SERVICE_DETAILS },
     handler: async (request) => {
       const { name } = request.params
       const service = services.get(name)

@@ -13,40 +13,29 @@ import {
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { ACKNOWLEDGE_ALERT_BODY, TEST_ALERTS_BODY } from './requests.ts'
 import { sourcesFor } from '../../access/rights/scoped-sources.ts'
 import { knownProjects } from '../../access/rights/rights.ts'
 import { requireOwnAlerts, targetsNamed } from '../../access/projects/alert-rights.ts'
 
-const TAGS = ['alerts']
-
 /** Routes for alerts, acknowledgements, silences and notification targets. Coordinator only. */
 export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'alerts')
   const alerts = coordinatorPart(needs.alerts, needs.membership, 'manage alerts')
 
-  app.route({
-    method: 'GET',
-    url: '/api/alerts',
-    schema: {
-      operationId: 'listAlerts',
-      summary: 'List firing alerts, silences, notification targets, and alerts that were resolved in the last day',
-      tags: TAGS,
-      response: responses({ 200: ALERTS }),
-    },
+  route('GET /api/alerts', {
+    operationId: 'listAlerts',
+    summary: 'List firing alerts, silences, notification targets, and alerts that were resolved in the last day',
+    response: { 200: ALERTS },
     handler: async ({ rights }) => (sourcesFor(needs, rights).alerts ?? alerts()).list(),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/alerts/acknowledge',
-    schema: {
-      operationId: 'acknowledgeAlert',
-      summary: 'Acknowledge an alert, which stops its reminders',
-      tags: TAGS,
-      body: ACKNOWLEDGE_ALERT_BODY,
-      response: responses({ 200: DONE }),
-    },
+  route('POST /api/alerts/acknowledge', {
+    operationId: 'acknowledgeAlert',
+    summary: 'Acknowledge an alert, which stops its reminders',
+    body: ACKNOWLEDGE_ALERT_BODY,
+    response: { 200: DONE },
     handler: async ({ body: { id, note }, caller, rights }) => {
       requireOwnAlerts(needs, rights, { alert_id: id })
       if (await alerts().acknowledge(id, principalLabel(caller), note)) return { success: true as const }
@@ -54,32 +43,22 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/alerts/silences',
-    schema: {
-      operationId: 'silenceAlerts',
-      summary: 'Silence notifications for matching alerts until a given time; the alerts remain visible',
-      tags: TAGS,
-      body: SILENCE_REQUEST,
-      response: responses({ 201: SILENCE }),
-    },
+  route('POST /api/alerts/silences', {
+    operationId: 'silenceAlerts',
+    summary: 'Silence notifications for matching alerts until a given time; the alerts remain visible',
+    body: SILENCE_REQUEST,
+    response: { 201: SILENCE },
     handler: async ({ body, caller, rights }, reply) => {
       requireOwnAlerts(needs, rights, body)
       return reply.code(201).send(await alerts().silence(body, principalLabel(caller)))
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/alerts/silences/:id',
-    schema: {
-      operationId: 'endSilence',
-      summary: 'End a silence before it expires',
-      tags: TAGS,
-      params: z.strictObject({ id: z.string().min(1).max(64) }),
-      response: responses({ 200: DONE }),
-    },
+  route('DELETE /api/alerts/silences/{id}', {
+    operationId: 'endSilence',
+    summary: 'End a silence before it expires',
+    params: z.strictObject({ id: z.string().min(1).max(64) }),
+    response: { 200: DONE },
     handler: async ({ params: { id }, rights }) => {
       requireOwnAlerts(
         needs,
@@ -93,16 +72,11 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/alerts/targets',
-    schema: {
-      operationId: 'addAlertTarget',
-      summary: 'Add a notification target for all coordinators, or change the one with the same name or URL',
-      tags: TAGS,
-      body: TARGET_REQUEST,
-      response: responses({ 200: ALERT_TARGET }),
-    },
+  route('POST /api/alerts/targets', {
+    operationId: 'addAlertTarget',
+    summary: 'Add a notification target for all coordinators, or change the one with the same name or URL',
+    body: TARGET_REQUEST,
+    response: { 200: ALERT_TARGET },
     handler: async ({ body, rights }) => {
       const [name, named = body.project] = body.name?.split('/').toReversed() ?? []
       if (named !== (body.project ?? named))
@@ -123,32 +97,22 @@ export function registerAlertRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/alerts/targets/:name',
-    schema: {
-      operationId: 'removeAlertTarget',
-      summary: 'Remove a notification target and its queued notifications',
-      tags: TAGS,
-      params: z.strictObject({ name: z.string().min(1).max(300) }),
-      response: responses({ 200: DONE }),
-    },
+  route('DELETE /api/alerts/targets/{name}', {
+    operationId: 'removeAlertTarget',
+    summary: 'Remove a notification target and its queued notifications',
+    params: z.strictObject({ name: z.string().min(1).max(300) }),
+    response: { 200: DONE },
     handler: async ({ params: { name }, rights }) => {
       for (const each of targetsNamed(alerts(), rights, name)) await alerts().removeTarget(each)
       return { success: true as const }
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/alerts/test',
-    schema: {
-      operationId: 'testAlerts',
-      summary: 'Send a test notification to one or all targets and report the results',
-      tags: TAGS,
-      body: TEST_ALERTS_BODY,
-      response: responses({ 200: ALERT_TEST }),
-    },
+  route('POST /api/alerts/test', {
+    operationId: 'testAlerts',
+    summary: 'Send a test notification to one or all targets and report the results',
+    body: TEST_ALERTS_BODY,
+    response: { 200: ALERT_TEST },
     handler: async ({ body: { target }, rights }, reply) => {
       if (rights.isMember && !rights.grant?.owns)
         throw rights.owned().denial("cannot send a test notification. Ask the project's owner or an admin")

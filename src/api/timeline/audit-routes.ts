@@ -3,28 +3,22 @@ import type { AuditReader } from '../../base/logging/audit.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { LIST_AUDIT_RECORDS_QUERY } from './requests.ts'
-
-const TAGS = ['audit']
 
 /** Routes for this node's audit log. */
 export function registerAuditRoutes(app: App, { auditReader, membership }: RouteNeeds): void {
+  const route = routesOf(app, 'audit')
   const reader = (): AuditReader => {
     if (auditReader) return auditReader
     throw new RpcError('P2P_HTTP_NOT_FOUND', 'This node has no audit log')
   }
 
-  app.route({
-    method: 'GET',
-    url: '/api/audit',
-    schema: {
-      operationId: 'listAuditRecords',
-      summary: "List this node's audit records, newest first",
-      tags: TAGS,
-      querystring: LIST_AUDIT_RECORDS_QUERY,
-      response: responses({ 200: AUDIT_RECORDS }),
-    },
+  route('GET /api/audit', {
+    operationId: 'listAuditRecords',
+    summary: "List this node's audit records, newest first",
+    querystring: LIST_AUDIT_RECORDS_QUERY,
+    response: { 200: AUDIT_RECORDS },
     handler: async ({ query: { since, until, copy, ...rest } }) => {
       const query = { sinceMs: timeOf(since), untilMs: timeOf(until), ...rest }
       const records = await (copy === undefined ? reader().query(query) : reader().copies.query(copy, query))
@@ -37,16 +31,11 @@ export function registerAuditRoutes(app: App, { auditReader, membership }: Route
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/audit/verify',
-    schema: {
-      operationId: 'verifyAuditTrail',
-      summary: 'Verify that no audit record on this node has been modified, removed or inserted',
-      tags: TAGS,
-      response: responses({
-        200: AUDIT_VERDICT,
-      }),
+  route('POST /api/audit/verify', {
+    operationId: 'verifyAuditTrail',
+    summary: 'Verify that no audit record on this node has been modified, removed or inserted',
+    response: {
+      200: AUDIT_VERDICT,
     },
     handler: async () => {
       const { records, firstSeq, lastSeq, problems } = await reader().verify()

@@ -16,33 +16,28 @@ import {
   timelineEventWire,
 } from '../../telemetry/contract/timeline-schemas.ts'
 import { WHY_ANSWER, WHY_KINDS } from '../../telemetry/contract/why-schemas.ts'
-import { responses, bodyOf } from '../server/response-schemas.ts'
+import { bodyOf } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { FOLLOW_EVENTS_QUERY } from './requests.ts'
 import { sourcesFor } from '../../access/rights/scoped-sources.ts'
 import type { Scope } from '../../access/rights/scope.ts'
 import type { Rights } from '../../access/rights/rights.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
 
-const TAGS = ['events']
-
 /** Routes for the cluster timeline and for `why` explanations. Coordinator only. */
 export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'events')
   const { membership, services } = needs
   const timeline = (rights: Rights) =>
     coordinatorPart(sourcesFor(needs, rights).timeline, membership, 'store the cluster timeline')()
 
-  app.route({
-    method: 'GET',
-    url: '/api/events',
-    schema: {
-      operationId: 'listEvents',
-      summary: 'List cluster events, newest first',
-      description:
-        'The timeline combines deployments, nodes joining and leaving, service health, certificates, user actions, alerts, and counts of error log lines.',
-      tags: TAGS,
-      querystring: EVENT_FILTER,
-      response: responses({ 200: EVENT_PAGE }),
-    },
+  route('GET /api/events', {
+    operationId: 'listEvents',
+    summary: 'List cluster events, newest first',
+    description:
+      'The timeline combines deployments, nodes joining and leaving, service health, certificates, user actions, alerts, and counts of error log lines.',
+    querystring: EVENT_FILTER,
+    response: { 200: EVENT_PAGE },
     handler: async ({ query: { limit, cursor, ...choice }, rights }) => {
       const page = await timeline(rights).query(eventFilterOf(choice), { limit, before: positionOf(cursor) })
       return {
@@ -53,20 +48,15 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/events/follow',
+  route('GET /api/events/follow', {
     // Disable HEAD: the response would have no useful headers, and its endless body would have to be discarded.
     exposeHeadRoute: false,
-    schema: {
-      operationId: 'followEvents',
-      summary: 'Stream cluster events as server-sent events',
-      description:
-        'Each `events` message is an array of events in the order in which they were stored. The ID of the message is the ID of its last event, so a client that reconnects with `Last-Event-ID` never skips or repeats an event. A keepalive comment is sent every 15 s. The stream closes within ten minutes; reconnect to continue.',
-      tags: TAGS,
-      querystring: FOLLOW_EVENTS_QUERY,
-      response: responses({ 200: bodyOf('text/event-stream', 'Event stream, open until either side closes it') }),
-    },
+    operationId: 'followEvents',
+    summary: 'Stream cluster events as server-sent events',
+    description:
+      'Each `events` message is an array of events in the order in which they were stored. The ID of the message is the ID of its last event, so a client that reconnects with `Last-Event-ID` never skips or repeats an event. A keepalive comment is sent every 15 s. The stream closes within ten minutes; reconnect to continue.',
+    querystring: FOLLOW_EVENTS_QUERY,
+    response: { 200: bodyOf('text/event-stream', 'Event stream, open until either side closes it') },
     handler: async (request, reply) => {
       const source = timeline(request.rights)
       const { after, ...choice } = request.query
@@ -82,17 +72,12 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/why/:kind/:name',
-    schema: {
-      operationId: 'explain',
-      summary:
-        'Explain the state of a service, node or host, with the cause, recent events, log lines and a suggested fix',
-      tags: TAGS,
-      params: z.strictObject({ kind: z.enum(WHY_KINDS), name: z.string().min(1).max(1_024) }),
-      response: responses({ 200: WHY_ANSWER }),
-    },
+  route('GET /api/why/{kind}/{name}', {
+    operationId: 'explain',
+    summary:
+      'Explain the state of a service, node or host, with the cause, recent events, log lines and a suggested fix',
+    params: z.strictObject({ kind: z.enum(WHY_KINDS), name: z.string().min(1).max(1_024) }),
+    response: { 200: WHY_ANSWER },
     handler: async ({ params: { kind, name }, rights }) => {
       if (!needs.why) throw coordinatorOnly(membership, 'explain the state of services, nodes and hosts')
       const isWithin = (scope: Scope): boolean => kind === 'node' || rights.has(scope, kind, name)

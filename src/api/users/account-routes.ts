@@ -1,5 +1,4 @@
 import { ACCOUNT, INVITEE, RECOVERY_CODES, TOTP_SECRET } from './schemas.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { grantOf, type Principal } from '../../base/cluster/identity.ts'
@@ -11,7 +10,8 @@ import type { App } from '../server/fastify-app.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import {
   BEGIN_TOTP_BODY,
   CHANGE_PASSWORD_BODY,
@@ -31,10 +31,10 @@ export function userNameOf(accounts: Accounts, caller: Principal): string {
 
 /** Routes for the caller's own account and for accepting an invitation. Coordinator only. */
 export function registerAccountRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'access')
   const { membership, transport, tokenIssuer } = needs
   const people = coordinatorPart(needs.people, membership, 'manage users')
-  const tags = ['access']
-  const done = { 204: z.undefined().register(SCHEMA_DOCS, { description: 'Done' }) }
+  const done = { 204: noBody('Done') }
 
   /** Returns the ID of the request's session, if it has one. */
   const sessionIdOf = async (headers: Parameters<typeof tokenOf>[0]): Promise<string | undefined> => {
@@ -44,15 +44,10 @@ export function registerAccountRoutes(app: App, needs: RouteNeeds): void {
   const accounts = (): Accounts => people().accounts
   const userOf = (caller: Principal): string => userNameOf(accounts(), caller)
 
-  app.route({
-    method: 'GET',
-    url: '/auth/account',
-    schema: {
-      operationId: 'getAccount',
-      summary: 'Get your account, including its role, second factor and active sessions',
-      tags,
-      response: responses({ 200: ACCOUNT }),
-    },
+  route('GET /auth/account', {
+    operationId: 'getAccount',
+    summary: 'Get your account, including its role, second factor and active sessions',
+    response: { 200: ACCOUNT },
     handler: async ({ caller, rights, headers }) => {
       if (caller.kind !== 'person') throw new RpcError('P2P_RPC_ACCESS_DENIED', 'Only users have accounts')
       const { name } = caller
@@ -70,16 +65,11 @@ export function registerAccountRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/auth/password',
-    schema: {
-      operationId: 'changePassword',
-      summary: 'Change your password and sign out all other sessions',
-      tags,
-      body: CHANGE_PASSWORD_BODY,
-      response: responses(done),
-    },
+  route('PUT /auth/password', {
+    operationId: 'changePassword',
+    summary: 'Change your password and sign out all other sessions',
+    body: CHANGE_PASSWORD_BODY,
+    response: done,
     handler: async ({ caller, body, headers, raw }, reply) => {
       const from = transport.facts(raw).remoteAddress
       await accounts().changePassword(userOf(caller), body, { from, sid: await sessionIdOf(headers) })
@@ -87,80 +77,55 @@ export function registerAccountRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/auth/sessions/:id',
-    schema: {
-      operationId: 'endSession',
-      summary: 'Sign out one of your sessions',
-      tags,
-      params: z.object({ id: z.string().max(64) }),
-      response: responses(done),
-    },
+  route('DELETE /auth/sessions/{id}', {
+    operationId: 'endSession',
+    summary: 'Sign out one of your sessions',
+    params: z.object({ id: z.string().max(64) }),
+    response: done,
     handler: async ({ caller, params }, reply) => {
       await accounts().endSession(userOf(caller), params.id)
       return reply.code(204).send(undefined)
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/auth/totp',
-    schema: {
-      operationId: 'beginTotp',
-      summary: 'Start setting up a second factor; returns the secret for an authenticator app (RFC 6238)',
-      tags,
-      body: BEGIN_TOTP_BODY,
-      response: responses({
-        200: TOTP_SECRET,
-      }),
+  route('POST /auth/totp', {
+    operationId: 'beginTotp',
+    summary: 'Start setting up a second factor; returns the secret for an authenticator app (RFC 6238)',
+    body: BEGIN_TOTP_BODY,
+    response: {
+      200: TOTP_SECRET,
     },
     handler: async ({ caller, body, raw }) =>
       accounts().beginTotp(userOf(caller), body.password, transport.facts(raw).remoteAddress),
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/auth/totp',
-    schema: {
-      operationId: 'confirmTotp',
-      summary: 'Confirm the second factor with a code. From then on, signing in requires a code',
-      tags,
-      body: CONFIRM_TOTP_BODY,
-      response: responses({
-        200: RECOVERY_CODES,
-      }),
+  route('PUT /auth/totp', {
+    operationId: 'confirmTotp',
+    summary: 'Confirm the second factor with a code. From then on, signing in requires a code',
+    body: CONFIRM_TOTP_BODY,
+    response: {
+      200: RECOVERY_CODES,
     },
     handler: async ({ caller, body }) => ({ recovery_codes: await accounts().confirmTotp(userOf(caller), body.code) }),
   })
 
-  app.route({
-    method: 'POST',
-    url: '/auth/totp/remove',
-    schema: {
-      operationId: 'removeTotp',
-      summary: 'Remove your second factor',
-      tags,
-      body: REMOVE_TOTP_BODY,
-      response: responses(done),
-    },
+  route('POST /auth/totp/remove', {
+    operationId: 'removeTotp',
+    summary: 'Remove your second factor',
+    body: REMOVE_TOTP_BODY,
+    response: done,
     handler: async ({ caller, body, raw }, reply) => {
       await accounts().removeTotp(userOf(caller), body.password, transport.facts(raw).remoteAddress)
       return reply.code(204).send(undefined)
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/auth/invitation',
-    schema: {
-      operationId: 'takeInvitation',
-      summary:
-        'Accept an invitation by setting a password. If no password is sent, the request only looks up the invited user',
-      tags,
-      body: TAKE_INVITATION_BODY,
-      response: responses({ 200: INVITEE }),
-    },
+  route('POST /auth/invitation', {
+    operationId: 'takeInvitation',
+    summary:
+      'Accept an invitation by setting a password. If no password is sent, the request only looks up the invited user',
+    body: TAKE_INVITATION_BODY,
+    response: { 200: INVITEE },
     handler: async (request) => {
       const { body, headers, raw } = request
       const { secret, password } = body

@@ -1,5 +1,4 @@
 import { SIGN_IN_METHODS } from './schemas.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
@@ -10,7 +9,8 @@ import { originOf, SESSION_TTL_S, sessionCookie } from '../auth/session-cookie.t
 import type { App } from '../server/fastify-app.ts'
 import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 
 /**
  * This cookie ties a sign-in to the browser that started it. It uses `SameSite=Lax` because the browser arrives at the callback from the
@@ -22,10 +22,11 @@ const STATE_FORM = /(?:^|;\s*)p2p_oidc=([\w-]{43})\s*(?:;|$)/
 const CALLBACK = '/auth/oidc/callback'
 
 const TEXT = z.string().max(4_096)
-const FOUND = { 302: z.undefined().register(SCHEMA_DOCS, { description: 'Redirect to the next step' }) }
+const FOUND = { 302: noBody('Redirect to the next step') }
 
 /** Routes for listing sign-in methods and for signing in with OpenID Connect. Coordinator only. */
 export function registerOidcRoutes(app: App, { oidc, people, membership, transport, log }: RouteNeeds): void {
+  const route = routesOf(app, 'access')
   const provider = (): Oidc => {
     if (oidc) return oidc
     if (!people) throw coordinatorOnly(membership, 'sign users in')
@@ -34,18 +35,12 @@ export function registerOidcRoutes(app: App, { oidc, people, membership, transpo
       'This cluster has no OpenID Connect provider. Configure one with the `oidc` key',
     )
   }
-  const tags = ['access']
 
-  app.route({
-    method: 'GET',
-    url: '/auth/methods',
-    schema: {
-      operationId: 'listSignInMethods',
-      summary: 'List the sign-in methods available on this node',
-      tags,
-      response: responses({
-        200: SIGN_IN_METHODS,
-      }),
+  route('GET /auth/methods', {
+    operationId: 'listSignInMethods',
+    summary: 'List the sign-in methods available on this node',
+    response: {
+      200: SIGN_IN_METHODS,
     },
     handler: async ({ headers }) => ({
       password: people !== undefined,
@@ -54,15 +49,10 @@ export function registerOidcRoutes(app: App, { oidc, people, membership, transpo
     }),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/auth/oidc/start',
-    schema: {
-      operationId: 'beginOidc',
-      summary: 'Redirect the browser to the OpenID Connect provider',
-      tags,
-      response: responses(FOUND),
-    },
+  route('GET /auth/oidc/start', {
+    operationId: 'beginOidc',
+    summary: 'Redirect the browser to the OpenID Connect provider',
+    response: FOUND,
     handler: async ({ headers }, reply) => {
       const login = provider()
       try {
@@ -77,22 +67,17 @@ export function registerOidcRoutes(app: App, { oidc, people, membership, transpo
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: CALLBACK,
-    schema: {
-      operationId: 'finishOidc',
-      summary: 'Handle the redirect from the provider and create a session',
-      tags,
-      querystring: z.looseObject({
-        state: TEXT.optional(),
-        code: TEXT.optional(),
-        iss: TEXT.optional(),
-        error: TEXT.optional(),
-        error_description: TEXT.optional(),
-      }),
-      response: responses(FOUND),
-    },
+  route(`GET ${CALLBACK}`, {
+    operationId: 'finishOidc',
+    summary: 'Handle the redirect from the provider and create a session',
+    querystring: z.looseObject({
+      state: TEXT.optional(),
+      code: TEXT.optional(),
+      iss: TEXT.optional(),
+      error: TEXT.optional(),
+      error_description: TEXT.optional(),
+    }),
+    response: FOUND,
     handler: async (request, reply) => {
       const { query, headers, raw } = request
       const { state, code, iss } = query

@@ -1,6 +1,4 @@
 import { ACCESS_TOKEN, LOGIN_LINK, REVOCATION, SESSION } from './schemas.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
-import { z } from 'zod'
 import { RpcError } from '../../base/errors.ts'
 import { isoTime } from '../../base/time.ts'
 import { tokenOf } from '../auth/authenticator.ts'
@@ -22,7 +20,8 @@ import type { TokenResponse } from '../../access/tokens/token-issuer.ts'
 import type { App } from '../server/fastify-app.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import {
   CREATE_ACCESS_TOKEN_BODY,
   CREATE_LOGIN_LINK_BODY,
@@ -37,6 +36,7 @@ export function registerSignInRoutes(
   app: App,
   { tokenIssuer, people, membership, clock, transport, publicUrl }: RouteNeeds,
 ): void {
+  const route = routesOf(app, 'access')
   const known = coordinatorPart(people, membership, 'sign users in')
   const signIns = (): SignIns => known().signIns
   /**
@@ -53,16 +53,11 @@ export function registerSignInRoutes(
   })
   const issuer = coordinatorPart(tokenIssuer, membership, 'issue access tokens')
 
-  app.route({
-    method: 'POST',
-    url: '/auth/token',
-    schema: {
-      operationId: 'createAccessToken',
-      summary: 'Exchange a user name and password, or an operator credential, for an access token',
-      tags: ['access'],
-      body: CREATE_ACCESS_TOKEN_BODY,
-      response: responses({ 200: ACCESS_TOKEN }),
-    },
+  route('POST /auth/token', {
+    operationId: 'createAccessToken',
+    summary: 'Exchange a user name and password, or an operator credential, for an access token',
+    body: CREATE_ACCESS_TOKEN_BODY,
+    response: { 200: ACCESS_TOKEN },
     handler: async (request) => {
       const { body, raw } = request
       const { credential, name, password, code, role, ttl_s: ttlS } = body
@@ -85,18 +80,13 @@ export function registerSignInRoutes(
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/auth/refresh',
-    schema: {
-      operationId: 'refreshAccessToken',
-      summary: 'Exchange a refresh token for a new access token and refresh token',
-      description:
-        'The change is stored durably before the response is sent. A refresh token can be used only once. Using it a second time revokes the session, because reuse shows that two parties hold the token.',
-      tags: ['access'],
-      body: REFRESH_ACCESS_TOKEN_BODY,
-      response: responses({ 200: ACCESS_TOKEN }),
-    },
+  route('POST /auth/refresh', {
+    operationId: 'refreshAccessToken',
+    summary: 'Exchange a refresh token for a new access token and refresh token',
+    description:
+      'The change is stored durably before the response is sent. A refresh token can be used only once. Using it a second time revokes the session, because reuse shows that two parties hold the token.',
+    body: REFRESH_ACCESS_TOKEN_BODY,
+    response: { 200: ACCESS_TOKEN },
     handler: async (request) => {
       const { refresh_token: token, ttl_s: ttlS } = request.body
       const refreshed = await signIns().refresh(token, { ttlS, record: request.recordAct })
@@ -105,18 +95,13 @@ export function registerSignInRoutes(
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/auth/link',
-    schema: {
-      operationId: 'createLoginLink',
-      summary: 'Exchange an operator credential for the secret of a single-use sign-in link',
-      description: 'Open `/dashboard#login=<secret>` in a browser within ten minutes.',
-      tags: ['access'],
-      body: CREATE_LOGIN_LINK_BODY,
-      response: responses({
-        200: LOGIN_LINK,
-      }),
+  route('POST /auth/link', {
+    operationId: 'createLoginLink',
+    summary: 'Exchange an operator credential for the secret of a single-use sign-in link',
+    description: 'Open `/dashboard#login=<secret>` in a browser within ten minutes.',
+    body: CREATE_LOGIN_LINK_BODY,
+    response: {
+      200: LOGIN_LINK,
     },
     handler: async ({ body, recordAct }) => ({
       secret: await issuer().makeLink(body.credential, recordAct),
@@ -131,16 +116,11 @@ export function registerSignInRoutes(
     session: { name, ...grantOf(grant), expires_at: isoTime(clock.wallMs() + lifetimeS * 1_000) },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/auth/session',
-    schema: {
-      operationId: 'openSession',
-      summary: 'Create a browser session by storing an access token in an HttpOnly cookie',
-      tags: ['access'],
-      body: OPEN_SESSION_BODY,
-      response: responses({ 200: SESSION }),
-    },
+  route('POST /auth/session', {
+    operationId: 'openSession',
+    summary: 'Create a browser session by storing an access token in an HttpOnly cookie',
+    body: OPEN_SESSION_BODY,
+    response: { 200: SESSION },
     handler: async (request, reply) => {
       const { body, headers, raw } = request
       // Reject cross-origin requests. Otherwise a malicious page could sign the browser in to an account that the attacker chose.
@@ -180,15 +160,10 @@ export function registerSignInRoutes(
     },
   })
 
-  app.route({
-    method: 'GET',
-    url: '/auth/session',
-    schema: {
-      operationId: 'getSession',
-      summary: 'Get the current session, and renew it if more than half of its lifetime has passed',
-      tags: ['access'],
-      response: responses({ 200: SESSION }),
-    },
+  route('GET /auth/session', {
+    operationId: 'getSession',
+    summary: 'Get the current session, and renew it if more than half of its lifetime has passed',
+    response: { 200: SESSION },
     handler: async ({ caller, rights, headers }, reply) => {
       if (caller.kind !== 'person') throw new RpcError('P2P_RPC_ACCESS_DENIED', 'Only users have sessions')
       const { name, role } = caller
@@ -212,15 +187,10 @@ export function registerSignInRoutes(
     },
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/auth/session',
-    schema: {
-      operationId: 'closeSession',
-      summary: "Sign out: revoke this request's access token and clear the session cookie",
-      tags: ['access'],
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Revoked' }) }),
-    },
+  route('DELETE /auth/session', {
+    operationId: 'closeSession',
+    summary: "Sign out: revoke this request's access token and clear the session cookie",
+    response: { 204: noBody('Revoked') },
     handler: async ({ headers }, reply) => {
       const token = tokenOf(headers)
       if (token !== undefined && !isServiceAccountToken(token)) await issuer().revoke(token)
@@ -228,18 +198,13 @@ export function registerSignInRoutes(
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/auth/revoke',
-    schema: {
-      operationId: 'revokeAccessToken',
-      summary: "Revoke this request's access token, or a refresh token, together with its session",
-      description:
-        'The revocation is stored durably before the response is sent. The coordinator rejects the token immediately, and other nodes reject it as soon as the revocation reaches them.',
-      tags: ['access'],
-      body: REVOKE_ACCESS_TOKEN_BODY,
-      response: responses({ 200: REVOCATION }),
-    },
+  route('POST /auth/revoke', {
+    operationId: 'revokeAccessToken',
+    summary: "Revoke this request's access token, or a refresh token, together with its session",
+    description:
+      'The revocation is stored durably before the response is sent. The coordinator rejects the token immediately, and other nodes reject it as soon as the revocation reaches them.',
+    body: REVOKE_ACCESS_TOKEN_BODY,
+    response: { 200: REVOCATION },
     handler: async ({ headers, body, recordAct }) => {
       if (body?.refresh_token !== undefined) {
         await signIns().revokeRefresh(body.refresh_token, recordAct)

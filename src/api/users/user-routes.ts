@@ -1,6 +1,5 @@
 import { INVITED_USER, USERS } from './schemas.ts'
 import { USER } from '../../access/contract/user-schemas.ts'
-import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { z } from 'zod'
 import { grantText, principalLabel } from '../../base/cluster/identity.ts'
 import type { AddedUser } from '../../access/accounts/user-admin.ts'
@@ -8,7 +7,8 @@ import type { App } from '../server/fastify-app.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
-import { responses } from '../server/response-schemas.ts'
+import { noBody } from '../server/response-schemas.ts'
+import { routesOf } from '../server/routes.ts'
 import { ADD_USER_BODY, RESET_USER_BODY, SET_USER_ROLE_BODY } from './requests.ts'
 import { coversSilence } from '../../access/rights/scoped-sources.ts'
 import { changedGrant, requestedGrant, requireKnownProjects } from '../../access/accounts/requested-grant.ts'
@@ -18,23 +18,18 @@ const NAME = z.object({ name: z.string().min(1).max(63) })
 
 /** Routes for managing users. An owner manages only the members of their projects. Coordinator only. */
 export function registerUserRoutes(app: App, needs: RouteNeeds): void {
+  const route = routesOf(app, 'access')
   const admin = coordinatorPart(needs.people?.admin, needs.membership, 'manage users')
-  const tags = ['access']
   const invitationView = ({ user, invitation, token }: AddedUser) => ({
     user: toSnakeCase(user),
     ...(invitation && { invitation: toSnakeCase(invitation) }),
     ...(token !== undefined && { token }),
   })
 
-  app.route({
-    method: 'GET',
-    url: '/api/users',
-    schema: {
-      operationId: 'listUsers',
-      summary: 'List users and service accounts',
-      tags,
-      response: responses({ 200: USERS }),
-    },
+  route('GET /api/users', {
+    operationId: 'listUsers',
+    summary: 'List users and service accounts',
+    response: { 200: USERS },
     handler: async ({ rights }) => {
       const users = admin().list()
       const signedIn = admin().signedInByProvider()
@@ -46,16 +41,11 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/users',
-    schema: {
-      operationId: 'addUser',
-      summary: 'Add a user or a service account. A user who is added without a password gets an invitation to set one',
-      tags,
-      body: ADD_USER_BODY,
-      response: responses({ 201: INVITED_USER }),
-    },
+  route('POST /api/users', {
+    operationId: 'addUser',
+    summary: 'Add a user or a service account. A user who is added without a password gets an invitation to set one',
+    body: ADD_USER_BODY,
+    response: { 201: INVITED_USER },
     handler: async (request, reply) => {
       const { body, caller, rights } = request
       OwnedMembers.of(rights)?.requireInvitable(body, admin().list())
@@ -76,17 +66,12 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'PUT',
-    url: '/api/users/:name/role',
-    schema: {
-      operationId: 'setUserRole',
-      summary: "Change a user's role or projects, and sign them out of all sessions",
-      tags,
-      params: NAME,
-      body: SET_USER_ROLE_BODY,
-      response: responses({ 200: USER }),
-    },
+  route('PUT /api/users/{name}/role', {
+    operationId: 'setUserRole',
+    summary: "Change a user's role or projects, and sign them out of all sessions",
+    params: NAME,
+    body: SET_USER_ROLE_BODY,
+    response: { 200: USER },
     handler: async (request) => {
       const { params, body, rights } = request
       const members = OwnedMembers.of(rights)
@@ -100,33 +85,23 @@ export function registerUserRoutes(app: App, needs: RouteNeeds): void {
     },
   })
 
-  app.route({
-    method: 'POST',
-    url: '/api/users/:name/reset',
-    schema: {
-      operationId: 'resetUser',
-      summary:
-        "Reset a user's password, second factor and sessions, or replace a service account's token. If no new password is given, the user gets an invitation",
-      tags,
-      params: NAME,
-      body: RESET_USER_BODY,
-      response: responses({ 200: INVITED_USER }),
-    },
+  route('POST /api/users/{name}/reset', {
+    operationId: 'resetUser',
+    summary:
+      "Reset a user's password, second factor and sessions, or replace a service account's token. If no new password is given, the user gets an invitation",
+    params: NAME,
+    body: RESET_USER_BODY,
+    response: { 200: INVITED_USER },
     handler: async ({ params, body }) => invitationView(await admin().reset(params.name, body?.password)),
   })
 
-  app.route({
-    method: 'DELETE',
-    url: '/api/users/:name',
-    schema: {
-      operationId: 'removeUser',
-      summary: 'Remove a user or service account and revoke its sessions; the last admin cannot be removed',
-      description:
-        'Their silences end. An owner removes a user only from their own projects, and the account goes with its last project.',
-      tags,
-      params: NAME,
-      response: responses({ 204: z.undefined().register(SCHEMA_DOCS, { description: 'Removed' }) }),
-    },
+  route('DELETE /api/users/{name}', {
+    operationId: 'removeUser',
+    summary: 'Remove a user or service account and revoke its sessions; the last admin cannot be removed',
+    description:
+      'Their silences end. An owner removes a user only from their own projects, and the account goes with its last project.',
+    params: NAME,
+    response: { 204: noBody('Removed') },
     handler: async ({ params: { name }, rights }, reply) => {
       const members = OwnedMembers.of(rights)
       members?.requireChangeable(name, admin().list())

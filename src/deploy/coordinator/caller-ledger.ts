@@ -1,9 +1,10 @@
-import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { ownValue } from '../../base/json/own-value.ts'
 import type { RecordedCall } from './private-calls.ts'
 import type { PlanReport } from '../model.ts'
+import { Records } from './records.ts'
 
 /** Callers are remembered for this many days. */
 export const CALLER_DAYS = 7
@@ -20,21 +21,18 @@ type Days = Record<string, Record<string, number>>
  * most once a day.
  */
 export class CallerLedger {
-  readonly #store: ControlStore
   readonly #clock: Pick<Clock, 'wallMs'>
-  readonly #services = new Map<string, Days>()
+  readonly #services: Records<Days>
   /** Serialises changes, so that concurrent reports do not overwrite each other. */
   readonly #queue = new SerialQueue()
 
   constructor(store: ControlStore, clock: Pick<Clock, 'wallMs'>) {
-    this.#store = store
+    this.#services = new Records(store, PREFIX)
     this.#clock = clock
   }
 
-  async load(): Promise<void> {
-    for (const { key, value } of await this.#store.range(PREFIX)) {
-      this.#services.set(key.slice(PREFIX.length), parseJsonValue(value) as Days)
-    }
+  load(): Promise<void> {
+    return this.#services.load()
   }
 
   note(report: PlanReport): Promise<void> {
@@ -52,7 +50,7 @@ export class CallerLedger {
 
   /** Lists every caller and method pair across all services. */
   calls(): RecordedCall[] {
-    return [...this.#services].flatMap(([service, days]) =>
+    return [...this.#services.byName].flatMap(([service, days]) =>
       Object.keys(days).flatMap((method) =>
         this.callersOf(service, method).map((caller) => ({ caller, service, method })),
       ),
@@ -61,9 +59,7 @@ export class CallerLedger {
 
   forget(service: string): Promise<void> {
     return this.#queue.run(async () => {
-      if (!this.#services.has(service)) return
-      await this.#store.transact({ operations: [{ type: 'delete', key: PREFIX + service }] })
-      this.#services.delete(service)
+      if (this.#services.get(service)) await this.#services.delete(service)
     })
   }
 
@@ -72,9 +68,7 @@ export class CallerLedger {
       if (!callers) continue
       const before = this.#services.get(service) ?? {}
       const after = withCallers(before, callers, this.#today())
-      if (after === before) continue
-      await this.#store.transact({ operations: [{ type: 'put', key: PREFIX + service, value: jsonValue(after) }] })
-      this.#services.set(service, after)
+      if (after !== before) await this.#services.set(service, after)
     }
   }
 

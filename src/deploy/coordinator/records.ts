@@ -16,6 +16,11 @@ export class Records<Value> {
       this.#values.set(key.slice(this.#prefix.length), parseJsonValue(value) as Value)
   }
 
+  /** In the order in which they were loaded or added. */
+  get byName(): ReadonlyMap<string, Value> {
+    return this.#values
+  }
+
   /** Sorted by name. */
   all(): Value[] {
     return [...this.#values].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value)

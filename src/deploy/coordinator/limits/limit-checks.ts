@@ -103,7 +103,7 @@ export class LimitChecks {
   #checkProject({ project, original, deployments, removed = [] }: LimitedChange): LimitVerdict {
     const { state, store, reconciler } = this.#needs
     const owner = original ?? (project && this.ownerOf(project))
-    const record = owner === undefined ? undefined : store.all().get(owner)
+    const record = owner === undefined ? undefined : store.get(owner)
     if (owner === undefined || !record) return { refusals: [], growing: [], shrinking: [] }
     const { limits } = record
     const nodes = reconciler.planNodes()
@@ -144,7 +144,7 @@ export class LimitChecks {
     services: readonly (Pick<Deployment, 'service' | 'count'> & Deployment['reserve'])[],
   ): boolean {
     const owner = this.ownerOf(project)
-    const { limits } = this.#needs.store.all().get(owner) ?? {}
+    const { limits } = this.#needs.store.get(owner) ?? {}
     if (!limits) return true
 
     const nodes = this.#needs.reconciler.planNodes()
@@ -161,7 +161,7 @@ export class LimitChecks {
 
   /** Returns what no single instance of a project may exceed. */
   instanceLimitsOf(project: string | undefined): Deployment['projectLimits'] {
-    const record = project === undefined ? undefined : this.#needs.store.all().get(this.ownerOf(project))
+    const record = project === undefined ? undefined : this.#needs.store.get(this.ownerOf(project))
     const { memoryMb, cpus } = record ? ceilingsOf(record) : {}
     return memoryMb === undefined && cpus === undefined ? undefined : { memoryMb, cpus }
   }

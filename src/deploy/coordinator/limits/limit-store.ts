@@ -1,5 +1,6 @@
-import { type ControlStore, jsonValue, parseJsonValue } from '../../../base/store/control-store.ts'
+import type { ControlStore } from '../../../base/store/control-store.ts'
 import type { Amounts } from '../../contract/project-limits.ts'
+import { Records } from '../records.ts'
 
 const LIMITS = 'deploy/limits/'
 
@@ -12,31 +13,13 @@ export interface LimitRecord {
 }
 
 /** The limits of all projects, held in the control store and in memory. They may precede a project, and outlive it. */
-export class LimitStore {
-  readonly #store: ControlStore
-  readonly #records = new Map<string, LimitRecord>()
-
+export class LimitStore extends Records<LimitRecord> {
   constructor(store: ControlStore) {
-    this.#store = store
+    super(store, LIMITS)
   }
 
-  async load(): Promise<void> {
-    for (const { key, value } of await this.#store.range(LIMITS))
-      this.#records.set(key.slice(LIMITS.length), parseJsonValue(value) as LimitRecord)
-  }
-
-  all(): ReadonlyMap<string, LimitRecord> {
-    return this.#records
-  }
-
-  async set(project: string, record: LimitRecord): Promise<void> {
-    const key = LIMITS + project
-    const isEmpty = Object.keys(record.limits).length === 0
-    await this.#store.transact({
-      operations: [isEmpty ? { type: 'delete', key } : { type: 'put', key, value: jsonValue(record) }],
-    })
-    if (isEmpty) this.#records.delete(project)
-    else this.#records.set(project, record)
+  override set(project: string, record: LimitRecord): Promise<void> {
+    return Object.keys(record.limits).length === 0 ? this.delete(project) : super.set(project, record)
   }
 }
 

@@ -63,7 +63,7 @@ export class StoredLimits implements ProjectLimits {
   }
 
   has(project: string): boolean {
-    return this.#needs.store.all().has(project)
+    return this.#needs.store.byName.has(project)
   }
 
   async status(project: string): Promise<LimitsStatus> {
@@ -79,7 +79,7 @@ export class StoredLimits implements ProjectLimits {
     await this.#changes.run(async () => {
       const { isComplete } = await this.#measure(project)
       const use: Amounts = totalOf(this.#needs.checks.claimsOf(project))
-      const record: LimitRecord = structuredClone(store.all().get(project)) ?? { limits: {}, tolerated: {} }
+      const record: LimitRecord = structuredClone(store.get(project)) ?? { limits: {}, tolerated: {} }
       for (const { resource } of RESOURCES) {
         const limit = change[resource]
         const used = use[resource] ?? 0
@@ -104,7 +104,7 @@ export class StoredLimits implements ProjectLimits {
   }
 
   excesses(): Excess[] {
-    return [...this.#needs.store.all()].flatMap(([project, { limits }]) => {
+    return [...this.#needs.store.byName].flatMap(([project, { limits }]) => {
       const { use, services } = this.#useOf(project)
       const own = services.filter((each) => each.project === project)
       return RESOURCES.flatMap(({ resource, noun }): Excess[] => {
@@ -137,7 +137,7 @@ export class StoredLimits implements ProjectLimits {
   #useOf(project: string): Pick<LimitsStatus, 'use' | 'services'> {
     const { checks, store } = this.#needs
     const claims = checks.claimsOf(project)
-    const disk = store.all().get(project)?.limits.diskMb === undefined ? undefined : checks.disks.get(project)
+    const disk = store.get(project)?.limits.diskMb === undefined ? undefined : checks.disks.get(project)
     return {
       use: { ...totalOf(claims), ...(disk && { diskMb: disk.diskMb }) },
       services: [...claims].map(([service, claim]) => ({ service, ...claim })),
@@ -146,7 +146,7 @@ export class StoredLimits implements ProjectLimits {
 
   #statusOf(project: string): LimitsStatus {
     const { checks, store } = this.#needs
-    const { limits = {} } = store.all().get(project) ?? {}
+    const { limits = {} } = store.get(project) ?? {}
     const { use, services } = this.#useOf(project)
     const over = RESOURCES.flatMap(({ resource, title }) => {
       const limit = limits[resource] ?? Infinity
@@ -180,22 +180,19 @@ export class StoredLimits implements ProjectLimits {
       if (!this.has(project) && clock.nowMs() - atMs > MINUTE_MS) checks.usage.delete(project)
     for (const [project, { atMs }] of this.#restarts)
       if (clock.nowMs() - atMs > RESTART_SHOWN_MS) this.#restarts.delete(project)
-    for (const project of store.all().keys())
+    for (const project of store.byName.keys())
       void this.#measure(project)
         .then(() => this.#changes.run(() => this.#enforce(project)))
         .catch((error: unknown) =>
           log.warning("Failed to enforce a project's limits", { project, reason: messageOf(error) }),
         )
-    const hasDiskLimit = store
-      .all()
-      .values()
-      .some(({ limits }) => limits.diskMb !== undefined)
+    const hasDiskLimit = store.byName.values().some(({ limits }) => limits.diskMb !== undefined)
     if (hasDiskLimit && clock.nowMs() >= this.#diskDueMs) void this.#measureDisks()
   }
 
   async #enforce(project: string): Promise<void> {
     const { clock, store, checks, meter, log } = this.#needs
-    const record = store.all().get(project)
+    const record = store.get(project)
     const usage = checks.usage.get(project)
     if (!record || !usage) return
     const use = totalOf(checks.claimsOf(project))
@@ -251,7 +248,7 @@ export class StoredLimits implements ProjectLimits {
     this.#diskDueMs = Infinity
     return this.#diskScans.run(async () => {
       const startedMs = clock.nowMs()
-      const limited = [...store.all()].flatMap(([project, { limits }]) => (limits.diskMb === undefined ? [] : project))
+      const limited = [...store.byName].flatMap(([project, { limits }]) => (limits.diskMb === undefined ? [] : project))
       try {
         const sizes = await meter.measureDisks((project) => limited.find((each) => each === checks.ownerOf(project)))
         checks.disks.clear()

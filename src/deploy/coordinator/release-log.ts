@@ -1,7 +1,8 @@
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import type { OperationTarget } from '../contract/operation.ts'
 import type { DataEvent, DataHistory, ReleaseOutcome, WriteCounts } from '../plan/data-history.ts'
+import { Records } from './records.ts'
 
 const PREFIX = 'deploy/data-history/'
 const COUNTS_PREFIX = 'deploy/write-counts/'
@@ -10,20 +11,18 @@ const EVENTS_MAX = 100
 
 /** Stores which release commands have run on the data of each project, and which restores have taken them back. */
 export class ReleaseLog {
-  readonly #store: ControlStore
-  readonly #histories = new Map<string, DataHistory>()
-  readonly #counts = new Map<string, WriteCounts>()
+  readonly #histories: Records<DataHistory>
+  readonly #counts: Records<WriteCounts>
   readonly #changes = new SerialQueue()
 
   constructor(store: ControlStore) {
-    this.#store = store
+    this.#histories = new Records(store, PREFIX)
+    this.#counts = new Records(store, COUNTS_PREFIX)
   }
 
   async load(): Promise<void> {
-    for (const { key, value } of await this.#store.range(PREFIX))
-      this.#histories.set(key, parseJsonValue(value) as DataHistory)
-    for (const { key, value } of await this.#store.range(COUNTS_PREFIX))
-      this.#counts.set(key, parseJsonValue(value) as WriteCounts)
+    await this.#histories.load()
+    await this.#counts.load()
   }
 
   historyOf(target: OperationTarget): DataHistory {
@@ -64,46 +63,34 @@ export class ReleaseLog {
 
   /** @param counts undefined if they could not be read. The earlier ones would make the command's writes look like the app's */
   saveCounts(target: OperationTarget, database: string, counts: WriteCounts | undefined): Promise<void> {
-    return this.#changes.run(() => this.#setCounts(countsKeyOf(target, database), counts))
-  }
-
-  async #setCounts(key: string, counts: WriteCounts | undefined): Promise<void> {
-    if (counts) {
-      await this.#store.transact({ operations: [{ type: 'put', key, value: jsonValue(counts) }] })
-      this.#counts.set(key, counts)
-    } else if (this.#counts.has(key)) {
-      await this.#store.transact({ operations: [{ type: 'delete', key }] })
-      this.#counts.delete(key)
-    }
+    const key = countsKeyOf(target, database)
+    return this.#changes.run(async () => {
+      if (counts) await this.#counts.set(key, counts)
+      else if (this.#counts.get(key)) await this.#counts.delete(key)
+    })
   }
 
   /** Only for a target whose data is deleted. */
   forget(target: OperationTarget): Promise<void> {
     return this.#changes.run(async () => {
-      for (const key of this.#counts.keys())
-        if (key.startsWith(countsKeyOf(target, ''))) await this.#setCounts(key, undefined)
+      for (const key of this.#counts.byName.keys())
+        if (key.startsWith(countsKeyOf(target, ''))) await this.#counts.delete(key)
 
-      if (!this.#histories.has(keyOf(target))) return
-      await this.#store.transact({ operations: [{ type: 'delete', key: keyOf(target) }] })
-      this.#histories.delete(keyOf(target))
+      if (this.#histories.get(keyOf(target))) await this.#histories.delete(keyOf(target))
     })
   }
 
   #update(target: OperationTarget, change: (history: DataHistory) => DataHistory): Promise<void> {
-    return this.#changes.run(async () => {
-      const history = change(this.historyOf(target))
-      await this.#store.transact({ operations: [{ type: 'put', key: keyOf(target), value: jsonValue(history) }] })
-      this.#histories.set(keyOf(target), history)
-    })
+    return this.#changes.run(() => this.#histories.set(keyOf(target), change(this.historyOf(target))))
   }
 }
 
 function keyOf({ scope, subject }: OperationTarget): string {
-  return `${PREFIX}${scope}/${subject}`
+  return `${scope}/${subject}`
 }
 
 function countsKeyOf({ scope, subject }: OperationTarget, database: string): string {
-  return `${COUNTS_PREFIX}${scope}/${subject}/${database}`
+  return `${scope}/${subject}/${database}`
 }
 
 function subjectOf(event: DataEvent): string {

@@ -17,6 +17,7 @@ import { ReleaseLog } from '../release-log.ts'
 import type { TrialFailure } from '../../contract/trial.ts'
 import type { StoredAnswers } from '../../../builds/contract/probe.ts'
 import type { ChangeEffect } from '../../contract/undo-verdict.ts'
+import { Records } from '../records.ts'
 
 const PROJECTS = 'deploy/project/'
 const REVISIONS = 'deploy/revision/'
@@ -125,21 +126,19 @@ export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' 
 export class ProjectStore {
   readonly releaseLog: ReleaseLog
   readonly #store: ControlStore
-  readonly #records = new Map<string, ProjectRecord>()
+  readonly #records: Records<ProjectRecord>
   readonly #revisions = new Map<string, readonly Revision[]>()
   readonly #changes = new SerialQueue()
 
   constructor(store: ControlStore) {
     this.#store = store
+    this.#records = new Records(store, PROJECTS)
     this.releaseLog = new ReleaseLog(store)
   }
 
   async load(): Promise<void> {
     await this.releaseLog.load()
-    for (const { value } of await this.#store.range(PROJECTS)) {
-      const record = parseJsonValue(value) as ProjectRecord
-      this.#records.set(record.name, record)
-    }
+    await this.#records.load()
     for (const { key, value } of await this.#store.range(REVISIONS)) {
       const name = key.slice(REVISIONS.length, key.lastIndexOf('/'))
       this.#revisions.set(name, [parseJsonValue(value) as Revision, ...this.revisions(name)])
@@ -147,7 +146,7 @@ export class ProjectStore {
   }
 
   all(): ProjectRecord[] {
-    return [...this.#records.values()]
+    return [...this.#records.byName.values()]
   }
 
   /** Returns an empty record for a new project. */
@@ -156,19 +155,14 @@ export class ProjectStore {
   }
 
   update(name: string, change: (record: ProjectRecord) => Partial<ProjectRecord>): Promise<void> {
-    return this.#changes.run(async () => {
-      const record = { ...this.get(name), ...change(this.get(name)) }
-      await this.#store.transact({ operations: [{ type: 'put', key: PROJECTS + name, value: jsonValue(record) }] })
-      this.#records.set(name, record)
-    })
+    return this.#changes.run(() => this.#records.set(name, { ...this.get(name), ...change(this.get(name)) }))
   }
 
   /** Only for a project that has left nothing behind. */
   delete(name: string): Promise<void> {
     return this.#changes.run(async () => {
       await this.releaseLog.forget({ scope: 'project', subject: name })
-      await this.#store.transact({ operations: [{ type: 'delete', key: PROJECTS + name }] })
-      this.#records.delete(name)
+      await this.#records.delete(name)
     })
   }
 

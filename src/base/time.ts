@@ -139,3 +139,16 @@ export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promi
     promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort))
   })
 }
+
+/** Waits for the promise, but gives up quietly, with undefined, after `limitMs`. @throws the signal's reason on abort */
+export function waitAtMost<T>(
+  clock: Clock,
+  limitMs: number,
+  promise: Promise<T>,
+  signal?: AbortSignal,
+): Promise<T | undefined> {
+  const late = Promise.withResolvers<undefined>()
+  const timer = clock.after(limitMs, () => late.resolve(undefined))
+  const first = Promise.race([promise, late.promise])
+  return (signal ? untilAborted(first, signal) : first).finally(() => timer.cancel())
+}

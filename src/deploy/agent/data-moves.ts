@@ -2,7 +2,7 @@ import { cutReason } from '../../base/text/cut-text.ts'
 import { codeOf, DeployError, messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import type { Clock } from '../../base/time.ts'
+import { type Clock, waitAtMost } from '../../base/time.ts'
 import type { DataMove } from '../contract/deployment.ts'
 import type { DataPosition, MoveItem, OnProgress, ServiceData } from '../../data/index.ts'
 import type { Assignment, MoveProgress } from '../model.ts'
@@ -242,15 +242,8 @@ export class DataMoves {
   /** Waits until a move progresses on this node or a keepalive is due. */
   async #nextChange(signal: AbortSignal): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    const wake = (): void => resolve()
-    const timer = this.#needs.clock.after(KEEPALIVE_MS, wake)
-    this.#readers.add(wake)
-    signal.addEventListener('abort', wake)
-    await promise
-    timer.cancel()
-    this.#readers.delete(wake)
-    signal.removeEventListener('abort', wake)
-    signal.throwIfAborted()
+    this.#readers.add(resolve)
+    await waitAtMost(this.#needs.clock, KEEPALIVE_MS, promise, signal).finally(() => this.#readers.delete(resolve))
   }
 
   async #fetch(service: string, move: DataMove, local: MovingService, signal: AbortSignal): Promise<MoveOutcome> {

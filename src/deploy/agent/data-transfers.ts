@@ -4,7 +4,7 @@ import { finished } from 'node:stream/promises'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { DeployError, messageOf, UnknownOutcome } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import type { Clock } from '../../base/time.ts'
+import { type Clock, waitAtMost } from '../../base/time.ts'
 import type { HostCommand, ServiceHost } from '../../runtime/index.ts'
 import { type DataDirection, type ServiceCommand, TRANSFER_EXIT } from '../contract/service-command.ts'
 import { replaceData, type ServiceData } from '../../data/index.ts'
@@ -206,17 +206,8 @@ export class DataTransfers {
 
   /** Waits for the client, unless it has disconnected or stays silent. */
   async #fromClient<T>(step: Promise<T>, signal: AbortSignal, limitMs = SILENCE_MS_MAX): Promise<T> {
-    const { promise, resolve, reject } = Promise.withResolvers<T>()
-    step.then(resolve, reject)
-    const onAbort = (): void => reject(signal.reason)
-    const timer = this.#needs.clock.after(limitMs, () =>
-      reject(new Error(`The client transferred no data for ${limitMs / 1_000} s`)),
-    )
-    signal.addEventListener('abort', onAbort)
-    if (signal.aborted) onAbort()
-    return promise.finally(() => {
-      timer.cancel()
-      signal.removeEventListener('abort', onAbort)
-    })
+    const hasSettled = step.then(() => true)
+    if (await waitAtMost(this.#needs.clock, limitMs, hasSettled, signal)) return step
+    throw new Error(`The client transferred no data for ${limitMs / 1_000} s`)
   }
 }

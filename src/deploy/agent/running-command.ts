@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream'
 import { RpcError } from '../../base/errors.ts'
-import type { Clock } from '../../base/time.ts'
+import { type Clock, waitAtMost } from '../../base/time.ts'
 import type { CommandInput, CommandInputAck } from '../contract/service-command.ts'
 
 /** Maximum time to wait for a command to read its input. The sender then retries. */
@@ -85,13 +85,7 @@ class AttachedCommand {
   }
 
   /** Waits for a promise. Returns undefined after {@link WAIT_MS_MAX}, or if the command's input closes first. */
-  async #withTimeout<T>(promise: Promise<T>): Promise<T | undefined> {
-    const late = Promise.withResolvers<undefined>()
-    const timer = this.#clock.after(WAIT_MS_MAX, () => late.resolve(undefined))
-    try {
-      return await Promise.race([promise, late.promise, this.#ended.promise.then(() => undefined)])
-    } finally {
-      timer.cancel()
-    }
+  #withTimeout<T>(promise: Promise<T>): Promise<T | undefined> {
+    return waitAtMost(this.#clock, WAIT_MS_MAX, Promise.race([promise, this.#ended.promise.then(() => undefined)]))
   }
 }

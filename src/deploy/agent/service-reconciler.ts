@@ -6,7 +6,7 @@ import { messageOf, P2PError } from '../../base/errors.ts'
 import { isOnline, type Member, type Membership } from '../../base/cluster/member.ts'
 import { causeOfOutput, type FailureCause } from '../../base/services/failure-cause.ts'
 import type { Random } from '../../base/random.ts'
-import type { Clock, Timer } from '../../base/time.ts'
+import { type Clock, type Timer, waitAtMost } from '../../base/time.ts'
 import type { MethodCallers, RunLease, ServiceHost, ServiceSpec, ServiceState } from '../../runtime/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
@@ -370,13 +370,7 @@ export class ServiceReconciler {
       .flatMap((service) => this.#needs.reconcilerOf(service) ?? [])
       .filter((used) => used !== this && used.#running !== undefined && used.#isExpected)
     if (starting.length === 0) return
-    signal.throwIfAborted()
-    const { promise: givenUp, resolve: giveUp } = Promise.withResolvers<void>()
-    const timer = this.#needs.clock.after(USED_START_MS_MAX, giveUp)
-    signal.addEventListener('abort', () => giveUp(), { once: true })
-    await Promise.race([givenUp, Promise.all(starting.map((used) => used.settled()))])
-    timer.cancel()
-    signal.throwIfAborted()
+    await waitAtMost(this.#needs.clock, USED_START_MS_MAX, Promise.all(starting.map((used) => used.settled())), signal)
   }
 
   /**

@@ -9,6 +9,7 @@ import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { rolloutStatus, serviceStatus, stillWanted } from './service-status.ts'
 import type { DesiredState } from './desired-state.ts'
 import { withoutSecretValues } from '../plan/secret-variables.ts'
+import { waitAtMost } from '../../base/time.ts'
 
 type DeployedServicesNeeds = Pick<
   DeploymentPreviewNeeds,
@@ -160,10 +161,6 @@ export async function untilReported(
     if (isMet()) resolve(true)
   }
   const unsubscribe = reconciler.onChange(check)
-  const timer = clock.after(APPLY_WAIT_MS_MAX, () => resolve(false))
   check()
-  const hasMet = await promise
-  unsubscribe()
-  timer.cancel()
-  return hasMet
+  return (await waitAtMost(clock, APPLY_WAIT_MS_MAX, promise).finally(unsubscribe)) ?? false
 }

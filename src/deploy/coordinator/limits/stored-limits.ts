@@ -1,7 +1,7 @@
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logging/log.ts'
-import { type Clock, HOUR_MS, MINUTE_MS, type Timer } from '../../../base/time.ts'
+import { type Clock, HOUR_MS, MINUTE_MS, type Timer, waitAtMost } from '../../../base/time.ts'
 import {
   amountText,
   type Excess,
@@ -95,11 +95,7 @@ export class StoredLimits implements ProjectLimits {
       if (change.memoryMb !== undefined) this.#restarts.delete(project)
       log.info('The limits of a project were changed', { project, ...record.limits, by })
     })
-    if (typeof change.diskMb === 'number') {
-      const { promise: waited, resolve } = Promise.withResolvers<void>()
-      const timer = clock.after(DISK_WAIT_MS, resolve)
-      await Promise.race([this.#measureDisks(), waited]).finally(() => timer.cancel())
-    }
+    if (typeof change.diskMb === 'number') await waitAtMost(clock, DISK_WAIT_MS, this.#measureDisks())
     return this.#statusOf(project)
   }
 

@@ -3,7 +3,7 @@ import type { StoreWrite } from '../../../base/store/control-store.ts'
 import { DeployError } from '../../../base/errors.ts'
 import { type Recovery, requireConfirmed } from '../../../base/cluster/recovery.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
-import { delay, type Timer } from '../../../base/time.ts'
+import { type Timer, waitAtMost } from '../../../base/time.ts'
 import type {
   OperationCancellation,
   OperationKind,
@@ -116,9 +116,7 @@ export class OperationRunner implements Operations {
       const run = this.#runs.get(outcome.running.id)
       const leftMs = untilMs - clock.nowMs()
       if (!run || !isWaitedFor(outcome.running) || leftMs <= 0) throw busyError(outcome.running)
-      const waiting = new AbortController()
-      await Promise.race([run.done, delay(clock, leftMs, waiting.signal)])
-      waiting.abort()
+      await waitAtMost(clock, leftMs, run.done)
     }
   }
 

@@ -2,6 +2,7 @@
 export class SerialQueue {
   /** Never rejects. */
   #last: Promise<void> = Promise.resolve()
+  #waiting: Promise<void> | undefined
 
   /** Resolves once all tasks added so far have settled. */
   get settled(): Promise<void> {
@@ -13,6 +14,15 @@ export class SerialQueue {
     const turn = this.#last.then(work)
     this.#last = turn.then(ignore, ignore)
     return turn
+  }
+
+  /** Like `run`, but joins the task of an earlier call that has not begun yet. All calls on one queue must pass the same work. */
+  runMerged(work: () => Promise<void>): Promise<void> {
+    this.#waiting ??= this.run(() => {
+      this.#waiting = undefined
+      return work()
+    })
+    return this.#waiting
   }
 }
 

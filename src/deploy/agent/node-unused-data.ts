@@ -35,7 +35,6 @@ export interface NodeUnusedDataNeeds {
 export class NodeUnusedData {
   readonly #needs: NodeUnusedDataNeeds
   readonly #scans = new SerialQueue()
-  #isScanDue = false
   #found: readonly StoredDirectory[] = []
 
   constructor(needs: NodeUnusedDataNeeds) {
@@ -57,10 +56,7 @@ export class NodeUnusedData {
 
   /** Scans the disk in the background. */
   rescan(): void {
-    if (this.#isScanDue) return
-    this.#isScanDue = true
-    void this.#scans.run(async () => {
-      this.#isScanDue = false
+    void this.#scans.runMerged(async () => {
       try {
         const found = await this.#stored()
         const isSame = found.length === 0 && this.#found.length === 0

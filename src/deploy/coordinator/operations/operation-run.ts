@@ -54,7 +54,6 @@ export class OperationRun {
   #stepping = new AbortController()
   readonly #checks = new Set<() => void>()
   readonly #writes = new SerialQueue()
-  #nextWrite: Promise<void> | undefined
   /** Why something else has taken over from the operation. */
   #abandonment: string | undefined
   /** Set once the result is decided. */
@@ -322,11 +321,7 @@ export class OperationRun {
 
   /** Stores the operation. Steps that change at the same time share one write. */
   #write(): Promise<void> {
-    this.#nextWrite ??= this.#writes.run(() => {
-      this.#nextWrite = undefined
-      return this.#needs.store.write(this.#operation)
-    })
-    return this.#nextWrite
+    return this.#writes.runMerged(() => this.#needs.store.write(this.#operation))
   }
 
   #until<T>(check: () => T | undefined | false, signal = this.#stepping.signal): Promise<T> {

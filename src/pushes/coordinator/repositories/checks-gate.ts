@@ -28,7 +28,6 @@ export class ChecksGate {
   readonly #progress = new Map<string, Progress>()
   /** The commit of each branch that a user wants deployed regardless. It may have yet to be queued. */
   readonly #bypassed = new Map<string, string>()
-  #hasNextRound = false
   #rateLimit: { error: Error; untilMs: number } | undefined
 
   constructor(watched: Watched, onChange: () => void) {
@@ -66,11 +65,7 @@ export class ChecksGate {
 
   /** Reads the checks that are due, one request at a time, as GitHub asks. */
   readSoon(): void {
-    if (this.#hasNextRound) return
-    this.#hasNextRound = true
-
-    void this.#rounds.run(async () => {
-      this.#hasNextRound = false
+    void this.#rounds.runMerged(async () => {
       const { store, signal, needs, record } = this.#watched
       try {
         for (const branch of new Set([record().branch, ...store.pushes.keys()])) await this.#review(branch)

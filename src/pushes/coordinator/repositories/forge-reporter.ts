@@ -12,7 +12,6 @@ export class ForgeReporter {
   error: string | undefined
   readonly #watched: Watched
   readonly #reports = new SerialQueue()
-  #hasNextReport = false
 
   constructor(watched: Watched) {
     this.#watched = watched
@@ -23,10 +22,8 @@ export class ForgeReporter {
   }
 
   reportSoon(): void {
-    if (this.#hasNextReport || !this.#watched.record().forge) return
-    this.#hasNextReport = true
-    void this.#reports.run(async () => {
-      this.#hasNextReport = false
+    if (!this.#watched.record().forge) return
+    void this.#reports.runMerged(async () => {
       try {
         for (const push of this.#watched.store.pushes.values()) {
           const siteFailure = this.#siteFailureOf(push)

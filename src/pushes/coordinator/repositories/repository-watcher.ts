@@ -43,7 +43,6 @@ export class RepositoryWatcher {
   readonly #active = new Map<string, Promise<void>>()
   readonly #polls = new SerialQueue()
   readonly #stopped = new AbortController()
-  #nextPoll: Promise<void> | undefined
   #timer: Timer | undefined
 
   /** @param otherBranches returns the branches that deploy the project's environments, and therefore get no preview */
@@ -119,10 +118,7 @@ export class RepositoryWatcher {
 
   /** Resolves after a poll that began after this call. Calls share a poll that has yet to begin. Never rejects. */
   poll(): Promise<void> {
-    return (this.#nextPoll ??= this.#polls.run(() => {
-      this.#nextPoll = undefined
-      return this.#poll()
-    }))
+    return this.#polls.runMerged(() => this.#poll())
   }
 
   /** Queues the head of a branch, even if it was deployed before or would be skipped. @throws {DeployError} */

@@ -70,8 +70,7 @@ export class DeploymentPreview {
 
   /** Returns the contracts of the current and requested bundles by digest, if the request changes the bundle or its configuration. */
   async contractsFor({ service, artifact, config }: DeployRequest): Promise<BundleContracts> {
-    const plan = this.#needs.state.plan(service)
-    const current = plan && deploymentOf(plan)
+    const current = this.#needs.state.deployment(service)
     const requested = artifact ?? current?.artifact
     if (requested === undefined || (requested === current?.artifact && !config)) return new Map()
     // Its methods are known only after its build, and the rollout compares them then.
@@ -146,10 +145,8 @@ export class DeploymentPreview {
 
   #callsAcrossProjects(next: Deployment): RecordedCall[] {
     const { state, callers } = this.#needs
-    const projectOf = (service: string): string | undefined => {
-      const plan = state.plan(service)
-      return service === next.service ? next.project : plan && deploymentOf(plan).project
-    }
+    const projectOf = (service: string): string | undefined =>
+      (service === next.service ? next : state.deployment(service))?.project
     return callers
       .calls()
       .filter(({ caller, service }) => projectOf(caller) === undefined || projectOf(caller) !== projectOf(service))

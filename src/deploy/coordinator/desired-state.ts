@@ -99,6 +99,16 @@ export class DesiredState {
     return this.#plans.get(service)
   }
 
+  /** Returns the deployment that a service should run, or undefined if it is not deployed. */
+  deployment(service: string): Deployment | undefined {
+    const plan = this.#plans.get(service)
+    return plan && deploymentOf(plan)
+  }
+
+  deployments(): Deployment[] {
+    return this.plans().map((plan) => deploymentOf(plan))
+  }
+
   /** Lists the services whose desired deployments refer to a secret. */
   usersOf(secret: string): string[] {
     return this.#secretUsers.get(secret)?.toSorted() ?? []
@@ -215,8 +225,7 @@ export class DesiredState {
       project === undefined ? { type: 'delete', key } : { type: 'put', key, value: jsonValue(project) },
       ...history.map((entry): StoreWrite => ({ type: 'delete', key: entry.key })),
     ])
-    const plan = this.#plans.get(service)
-    this.#recount(plan && deploymentOf(plan), undefined)
+    this.#recount(this.deployment(service), undefined)
     this.#plans.delete(service)
     this.#sorted = undefined
     this.#index = undefined

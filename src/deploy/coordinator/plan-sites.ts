@@ -41,8 +41,7 @@ function hostLayoutOf({ routed, redirects, running, state }: SiteSources, last: 
 
   const inputs: unknown[] = [routed, JSON.stringify([pending, redirects])]
   for (const { service } of all) {
-    const plan = state.plan(service)
-    const deployment = plan && deploymentOf(plan)
+    const deployment = state.deployment(service)
     inputs.push(deployment?.project, deployment?.callsOnly !== undefined)
   }
 

@@ -242,7 +242,7 @@ function secretsOf({ secrets }: Pick<Deployment, 'secrets'>): string[] {
 
 /** A database or a bucket and its apps must agree on a password, so the rollback of one of them never brings an earlier one back. */
 function withCurrentLogins({ state, secrets }: RollbackNeeds, earlier: Deployment): Deployment {
-  const all = state.plans().map((plan) => deploymentOf(plan))
+  const all = state.deployments()
   const logins = all.filter(({ database, bucket }) => database ?? bucket).flatMap(secretsOf)
   const current = secretsOf(earlier).flatMap((name) =>
     logins.includes(name)

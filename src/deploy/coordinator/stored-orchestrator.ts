@@ -138,7 +138,7 @@ export class StoredOrchestrator
   /** The log is written first: a command that ran without an entry would let older code run over its changes. */
   #logRelease(deployment: Deployment, operation: number): Promise<void> {
     const { state, releaseLog } = this.#needs
-    const neighbours = state.plans().map((plan) => deploymentOf(plan))
+    const neighbours = state.deployments()
     return releaseLog.add(targetOf(deployment), releaseEventOf(deployment, neighbours, operation))
   }
 
@@ -308,7 +308,7 @@ export class StoredOrchestrator
     }
     if (!this.outdatedSecrets(service, names).some(isOtherDatabase)) return false
 
-    const deployments = state.plans().map((plan) => deploymentOf(plan))
+    const deployments = state.deployments()
     const dataHistory = releaseLog.historyOf(targetOf(deployment))
     return dataAgeIn({ deployments, dataHistory }, deployment).kind === 'current'
   }

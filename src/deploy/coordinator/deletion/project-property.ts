@@ -54,7 +54,7 @@ export function ownSecrets(
   project: string,
   prefixes: readonly string[],
 ): { exclusive: string[]; shared: string[] } {
-  const deployments = state.plans().map((plan) => deploymentOf(plan))
+  const deployments = state.deployments()
   const ofOthers = new Set([
     ...deployments.flatMap((each) => (each.project === project ? [] : secretNamesOf(each))),
     ...state.directories().flatMap((each) => (each.project === project ? [] : Object.values(each.secrets ?? {}))),

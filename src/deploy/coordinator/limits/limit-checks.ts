@@ -128,8 +128,7 @@ export class LimitChecks {
     )
     const { diskMb = 0 } = this.disks.get(owner) ?? {}
     const added = deployments.filter((next) => {
-      const plan = state.plan(next.service)
-      return addsStorage(plan && deploymentOf(plan), next, nodes)
+      return addsStorage(state.deployment(next.service), next, nodes)
     })
     if (diskMb > (limits.diskMb ?? Infinity) && added.length > 0) {
       const effect = `this change would add instances or volumes to ${added.map(({ service }) => service).join(', ')}`

@@ -11,7 +11,6 @@ import type { HostSteps } from '../../contract/host-steps.ts'
 import { placesOf } from '../../contract/move-progress.ts'
 import { type OperationKind, type OperationStatus, type OperationTarget, targetOf } from '../../contract/operation.ts'
 import type { RollbackPreview, RollbackRequest } from '../../contract/rollback.ts'
-import { deploymentOf } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { PartialChanges } from '../projects/partial-changes.ts'
@@ -276,8 +275,7 @@ export class ServiceChanges {
   }
 
   targetOf({ service, project }: Pick<Change, 'service' | 'project'>): OperationTarget {
-    const plan = this.#needs.state.plan(service)
-    const current = plan && deploymentOf(plan)
+    const current = this.#needs.state.deployment(service)
     return targetOf({ ...current, service, project: current?.project ?? project })
   }
 }

@@ -244,10 +244,9 @@ async function recordOutcome(
 }
 
 function mayRelease({ state, artifacts }: ServiceStepNeeds, service: string, request: DeployRequest): boolean {
-  const plan = state.plan(service)
   const { manifest } = artifacts.get(request.artifact ?? '') ?? {}
   if (request.rollback || request.plannedRelease?.runs === false) return false
-  return releaseSettings(request, plan && deploymentOf(plan), manifest).release !== undefined
+  return releaseSettings(request, state.deployment(service), manifest).release !== undefined
 }
 
 /** @returns the rollout's generation, or why it did not start */

@@ -3,7 +3,6 @@ import { type CheckedSite, overrideAdvice, type Page, pagesOf } from '../../../b
 import type { Deployment } from '../../contract/deployment.ts'
 import type { HostRoute } from '../../contract/host-steps.ts'
 import type { OperationKind } from '../../contract/operation.ts'
-import { deploymentOf } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { NewOperation } from '../operations/operation-runner.ts'
 import {
@@ -108,8 +107,7 @@ export class OperationGate {
       if (step?.action !== 'deploy' || receiver === -1 || awaitedBy(ordered, receiver).has(giver)) continue
 
       // The receiver may need the giver's migration, or a port that the giver still holds.
-      const plan = this.#needs.state.plan(step.service)
-      const current = plan && deploymentOf(plan)
+      const current = this.#needs.state.deployment(step.service)
       if (step.request?.release || current?.release || current?.ports?.length) continue
       ordered[giver] = { ...step, needs: [...new Set(step.needs).add(receiver)] }
     }

@@ -1,7 +1,6 @@
 import { wildcardOf } from '../../../base/net/web-paths.ts'
 import { findRoute, ROUTES_MAX, type SiteHost, type SiteRoute, splitHost } from '../../../base/services/pages.ts'
 import type { ListedHost } from '../../contract/host-steps.ts'
-import { deploymentOf } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { hasEnded, stepsOf, type StoredOperation } from '../operations/operation.ts'
 
@@ -35,9 +34,8 @@ export class SiteHosts {
 
   /** Lists the hosts whose pages are checked. */
   hostsOf(service: string): SiteHost[] {
-    const plan = this.#state.plan(service)
     // A preview has a login whether or not its app knows of one.
-    const isPreview = plan && deploymentOf(plan).callsOnly
+    const isPreview = this.#state.deployment(service)?.callsOnly
     return (this.#byService.get(service) ?? [])
       .filter(({ host }, index) => index === 0 || !host.startsWith('*'))
       .slice(0, HOSTS_MAX)
@@ -80,8 +78,7 @@ export class SiteHosts {
   }
 
   #ownerOf(service: string): string {
-    const plan = this.#state.plan(service)
-    return (plan && deploymentOf(plan).project) ?? service
+    return this.#state.deployment(service)?.project ?? service
   }
 }
 

@@ -56,8 +56,7 @@ export class SiteVisits {
   }
 
   checkOf(service: string): CheckedSite['check'] {
-    const plan = this.#needs.state.plan(service)
-    return plan && deploymentOf(plan).check
+    return this.#needs.state.deployment(service)?.check
   }
 
   /** Lists the nodes that check a service's pages. */

@@ -41,7 +41,7 @@ export function withDatabaseSecrets(
 ): ProjectRequest {
   const { project, services } = request
   const databases = [
-    ...state.plans().map((plan) => deploymentOf(plan)),
+    ...state.deployments(),
     ...state.directories().map((record) => ({ ...record, service: record.directory })),
     ...records.revisions(project).flatMap(({ deployments }) => deployments),
   ].filter((each) => each.project === project && (each.database ?? each.bucket) && each.secrets)

@@ -230,7 +230,7 @@ function withAdoptedServices({ needs, request, unlisted }: ProjectPlanning): Pro
 
 /** Includes the projects that have been removed. */
 function projectNames({ records, state }: ProjectNeeds): string[] {
-  const deployments = state.plans().map((plan) => deploymentOf(plan))
+  const deployments = state.deployments()
   return [
     ...records.all().map(({ name }) => name),
     ...deployments.flatMap((each) => each.project ?? each.network ?? []),
@@ -278,10 +278,7 @@ function planJobHandover(
   { needs, request, unlisted }: ProjectPlanning,
   listed: readonly Deployment[],
 ): Record<'starting' | 'leaving' | 'warnings', string[]> {
-  const hasSchedule = (service: string): boolean => {
-    const plan = needs.state.plan(service)
-    return isScheduled(plan && deploymentOf(plan))
-  }
+  const hasSchedule = (service: string): boolean => isScheduled(needs.state.deployment(service))
   const starting = listed
     .filter((each) => isScheduled(each) && !hasSchedule(each.service))
     .map(({ service }) => service)

@@ -87,8 +87,7 @@ export async function planService(
 
 /** A one-off job often migrates. A rollback leaves it alone, and an edit of the stored file must not run its older version. */
 function laterJobOf({ needs, request }: ProjectPlanning, service: string): Deployment | undefined {
-  const plan = needs.state.plan(service)
-  const current = plan && deploymentOf(plan)
+  const current = needs.state.deployment(service)
   if (request.kind !== 'file' || current?.job?.kind !== 'once') return undefined
 
   const deploys = needs.records.revisions(request.project).filter((revision) => revision.kind === 'deploy')

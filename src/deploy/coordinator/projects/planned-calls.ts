@@ -2,7 +2,6 @@ import { ownValue } from '../../../base/json/own-value.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
 import type { ProjectRequest, RequestedService } from '../../contract/project.ts'
 import { type CallOrder, callOrder, type ChangedContract } from '../../plan/call-order.ts'
-import { deploymentOf } from '../../plan/index.ts'
 import type { ProjectNeeds } from './project-needs.ts'
 import { deploymentIn } from './project-state.ts'
 
@@ -20,13 +19,16 @@ export async function planCallOrder(
   const changing = request.services.filter((wanted) => {
     const { artifact } = wanted.request
     return (
-      artifact !== undefined && artifact !== currentBundleOf(needs, wanted.service) && scopes.makesCalls({ artifact })
+      artifact !== undefined &&
+      artifact !== needs.state.deployment(wanted.service)?.artifact &&
+      scopes.makesCalls({ artifact })
     )
   })
-  if (changing.length < 2 || changing.every(({ service }) => !currentBundleOf(needs, service))) return NO_CALL_ORDER
+  if (changing.length < 2 || changing.every(({ service }) => !needs.state.deployment(service)?.artifact))
+    return NO_CALL_ORDER
 
   const contractOf = async ({ service, request: own }: RequestedService): Promise<ChangedContract> => {
-    const before = currentBundleOf(needs, service)
+    const before = needs.state.deployment(service)?.artifact
     const contracts = await orchestrator.contractsFor({ ...own, service })
     return {
       service,
@@ -72,7 +74,8 @@ export function endingCalls(
 
   const ends = (caller: string, method: string): boolean => {
     const next = services.find(({ service }) => service === caller)
-    if (!next) return rollback !== undefined && request.prune === true && deploymentOwner(needs, caller) === project
+    if (!next)
+      return rollback !== undefined && request.prune === true && needs.state.deployment(caller)?.project === project
 
     const haveRunTogether = good.some((revision) =>
       [next, wanted].every(
@@ -112,14 +115,4 @@ export function callOrderRemarks(
       `No order of ${service} and ${caller} suits both versions, so some of their calls may fail meanwhile. To avoid that, add methods and parameters in one deploy, and use or remove them in the next`,
   )
   return { notes: notes.filter((note) => note !== false), warnings }
-}
-
-function currentBundleOf({ state }: ProjectNeeds, service: string): string | undefined {
-  const plan = state.plan(service)
-  return plan && deploymentOf(plan).artifact
-}
-
-function deploymentOwner({ state }: ProjectNeeds, service: string): string | undefined {
-  const plan = state.plan(service)
-  return plan && deploymentOf(plan).project
 }

@@ -3,7 +3,6 @@ import { parseUse } from '../../../base/services/uses.ts'
 import type { Manifest } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'
 import type { ProjectRequest } from '../../contract/project.ts'
-import { deploymentOf } from '../../plan/index.ts'
 import type { DirectoryRecord } from '../../plan/volume-directories.ts'
 import { dataDirectories } from '../data-directories.ts'
 import { type EmptyStart, onceOnly } from '../volume-checks.ts'
@@ -57,7 +56,7 @@ export async function findEmptyStarts(
   const manifestOf = ({ artifact }: Deployment): Manifest => artifacts.get(artifact)?.manifest ?? {}
   const isListed = (name: string): boolean => listed.some(({ service }) => service === name)
   const isNewName = (name: string): boolean => !state.plan(name) && state.formerProjectOf(name) !== project
-  const all = state.plans().map((plan) => deploymentOf(plan))
+  const all = state.deployments()
   const running = all.filter((each) => each.project === project || isListed(each.service))
   const revisions = records.revisions(project)
   const [next = [], now = [], ...past] = [listed, running, ...revisions.map((each) => each.deployments)].map((group) =>

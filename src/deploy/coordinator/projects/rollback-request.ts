@@ -26,17 +26,13 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
   const revisions = records.revisions(project)
   const target = chosenRevision(needs, choice)
   const later = revisions.filter(({ number }) => number > target.number)
-  const currentOf = (service: string): Deployment | undefined => {
-    const plan = state.plan(service)
-    return plan && deploymentOf(plan)
-  }
   const specified = target.deployments.map((deployment) => withSecretsSince(needs, project, target.number, deployment))
   const hasNewSecrets = specified.some((deployment) => !target.deployments.includes(deployment))
 
   // A one-off job would run again, and a service that had already left the file need not return.
-  const finished = specified.filter((each) => isOneOff(each) && !isOneOff(currentOf(each.service)))
+  const finished = specified.filter((each) => isOneOff(each) && !isOneOff(state.deployment(each.service)))
   const deployments = specified.flatMap((deployment) => {
-    const current = currentOf(deployment.service)
+    const current = state.deployment(deployment.service)
     if (target.unlisted.includes(deployment.service)) return current ?? []
     if (isOneOff(deployment)) return current && isOneOff(current) ? current : []
     return withoutDependencies(withCurrentCopies(deployment, current), finished)
@@ -44,7 +40,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
 
   // Tasks follow the file, not a revision, so the databases that have held them stay.
   for (const { service } of needs.scopes.taskDatabasesOf(project)) {
-    const current = currentOf(service)
+    const current = state.deployment(service)
     if (current && !deployments.some((each) => each.service === service)) deployments.push(current)
   }
 
@@ -64,7 +60,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
       `the bundle that ${lost.service} had in revision ${target.number} has been removed (see service_versions_kept). Deploy that commit again`,
     )
   const isUnchanged = (deployment: Deployment): boolean => {
-    const current = currentOf(deployment.service)
+    const current = state.deployment(deployment.service)
     return current !== undefined && isSameApartFromSecretValues(current, deployment)
   }
   // Earlier code gets the current secrets, because an old password may no longer work. Values return only if nothing else does.
@@ -72,7 +68,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
     later.some((revision) => ownValue(revision.secrets, name) === secrets.version(name))
   const restored = deployments.every(isUnchanged) ? Object.keys(target.secrets).filter(isRestorable) : []
   const pinnedOf = (deployment: Deployment): Record<string, number> => {
-    const kept = isUnchanged(deployment) ? currentOf(deployment.service)?.secretVersions : undefined
+    const kept = isUnchanged(deployment) ? state.deployment(deployment.service)?.secretVersions : undefined
     const earlier = Object.entries(deployment.secretVersions ?? {}).filter(([name]) => restored.includes(name))
     const pinned = Object.entries({ ...kept, ...Object.fromEntries(earlier) })
     return Object.fromEntries(pinned.filter(([name, version]) => secrets.version(name, version) === version))
@@ -83,7 +79,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
       : (records.get(project).definitions ?? [])
   const wantedOf = (deployment: Deployment): RequestedService => {
     const { service } = deployment
-    const current = currentOf(service)
+    const current = state.deployment(service)
     const versions = later.flatMap((revision) => revision.deployments.filter((each) => each.service === service))
     // What p2p scale and p2p move have changed stays, unless a later deploy changed it too.
     const settled = <Key extends 'count' | 'placement'>(key: Key): Deployment[Key] =>
@@ -131,7 +127,7 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
           each.service,
           {
             secretVersions: pinnedOf(each),
-            isStopped: currentOf(each.service)?.isStopped === true && !replaced.includes(each.service),
+            isStopped: state.deployment(each.service)?.isStopped === true && !replaced.includes(each.service),
           },
         ]),
       ),

@@ -2,7 +2,6 @@ import { ownValue } from '../../../base/json/own-value.ts'
 import { becomesPublic, publicationText } from '../../../base/services/buckets.ts'
 import { missingGrants } from '../../../bundles/index.ts'
 import { type Deployment, secretNamesOf } from '../../contract/deployment.ts'
-import { deploymentOf } from '../../plan/index.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { DesiredState } from '../desired-state.ts'
 
@@ -68,8 +67,7 @@ export function restoredAccess(
       return kind === 'secret' ? `${service} gets the secret ${name} again` : []
 
     const others = state
-      .plans()
-      .map((plan) => deploymentOf(plan))
+      .deployments()
       .filter((other) => other.service !== service && versionIn(other, name) === latest)
       .map((other) => other.service)
     const split = others.length > 0 ? `, while the current value stays in use by ${others.join(', ')}` : ''

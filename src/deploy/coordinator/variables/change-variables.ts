@@ -6,7 +6,6 @@ import { NO_HOST_STEPS } from '../../contract/host-steps.ts'
 import type { VariablesChange, VariablesResult } from '../../contract/project-variables.ts'
 import { type ProjectRequest, requireAccepted, type RequestedService } from '../../contract/project.ts'
 import type { SecretValue } from '../../contract/secrets.ts'
-import { deploymentOf } from '../../plan/index.ts'
 import { beginChange, type ChangeNeeds } from '../projects/begin-change.ts'
 import { compareStates } from '../projects/compare-states.ts'
 import { type PlannedProject, planProject } from '../projects/plan-project.ts'
@@ -157,7 +156,7 @@ export function findSharedSecret(
 ): { name: string; service: string } | undefined {
   const changed = values.filter(({ name, value }) => !secrets.isLatest(name, value))
 
-  for (const deployment of state.plans().map((plan) => deploymentOf(plan))) {
+  for (const deployment of state.deployments()) {
     const used = changed.find(({ name }) => Object.values(deployment.secrets).includes(name))
     const artifact = artifacts.get(deployment.artifact)
     const isReached = deployment.project === project && !(artifact && isDatabase(artifact))

@@ -280,8 +280,7 @@ export class KeepOperations implements DataKeeping {
   #forgetVolume(service: string, { directory, folder }: VolumeFill): Promise<void> {
     const { state, reconciler } = this.#needs
     return reconciler.inTurn(async () => {
-      const plan = state.plan(service)
-      const mounted = Object.values((plan && deploymentOf(plan).volumes) ?? {})
+      const mounted = Object.values(state.deployment(service)?.volumes ?? {})
       const record = state.directories().find((each) => each.directory === directory)
       if (!record || mounted.some((volume) => volume.folder === folder)) return
 

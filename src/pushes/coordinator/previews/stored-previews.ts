@@ -174,10 +174,7 @@ export class StoredPreviews implements Previews {
     const isForeign = (other = ''): boolean => this.#store.previews.get(other)?.project !== project
     return (
       records.all().some((record) => record.secrets.includes(name) && isForeign(record.name)) ||
-      state
-        .plans()
-        .map((plan) => deploymentOf(plan))
-        .some((each) => Object.values(each.secrets).includes(name) && isForeign(each.project))
+      state.deployments().some((each) => Object.values(each.secrets).includes(name) && isForeign(each.project))
     )
   }
 

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import { type EngineOutage, isOnline, type Membership, type MemberStatus } from '../../base/cluster/member.ts'
+import { isOnline, type Membership } from '../../base/cluster/member.ts'
 import { serverLabels } from '../../base/services/databases.ts'
 import type { Clock } from '../../base/time.ts'
 import type { PlanReport } from '../model.ts'
@@ -44,11 +44,12 @@ export class ClusterView {
     const nodes = membership.members().map(({ record, status }): PlanNode => {
       const { nodeId, role, capacity, features, addresses, paths, platform, runtimes } = record
       const labels = record.servers?.length ? { ...record.labels, ...serverLabels(record.servers) } : record.labels
-      const awayForMs = this.#awayForMs(nodeId, status)
+      const awayForMs = this.#lastedMs(this.#awaySinceMs, nodeId, !isOnline({ status }))
       const backupsOf = backups.get(nodeId)
       const freeDiskBytes = this.#needs.freeDiskOf?.(nodeId)
       const planFailure = this.#planFailureOf(nodeId)
-      const engineOutage = this.#engineOutageOf(nodeId, isOnline({ status }) ? record.engineOutage : undefined)
+      const outage = isOnline({ status }) ? record.engineOutage : undefined
+      const forMs = this.#lastedMs(this.#engineDownSinceMs, nodeId, outage !== undefined)
       const node = { nodeId, role, labels, capacity, features, status, awayForMs, isDraining: drained.has(nodeId) }
       return {
         ...node,
@@ -61,7 +62,7 @@ export class ClusterView {
         ...(record.lacksSandbox && { lacksSandbox: true }),
         ...(record.isRestarting && { isRestarting: true }),
         ...(planFailure !== undefined && { planFailure }),
-        ...(engineOutage && { engineOutage }),
+        ...(outage && { engineOutage: { forMs, haveContainersExited: outage.haveContainersExited === true } }),
       }
     })
     const known = new Set(nodes.map(({ nodeId }) => nodeId))
@@ -77,27 +78,11 @@ export class ClusterView {
     ]
   }
 
-  /** Returns how long the node has been offline. Uses the monotonic clock, so that coordinator downtime and wall clock changes do not count. */
-  #awayForMs(nodeId: NodeId, status: MemberStatus): number {
-    if (isOnline({ status })) {
-      this.#awaySinceMs.delete(nodeId)
-      return 0
-    }
+  #lastedMs(starts: Map<NodeId, number>, nodeId: NodeId, isOngoing: boolean): number {
     const nowMs = this.#needs.clock.nowMs()
-    const sinceMs = this.#awaySinceMs.get(nodeId) ?? nowMs
-    this.#awaySinceMs.set(nodeId, sinceMs)
-    return nowMs - sinceMs
-  }
-
-  #engineOutageOf(nodeId: NodeId, outage: EngineOutage | undefined): PlanNode['engineOutage'] {
-    if (!outage) {
-      this.#engineDownSinceMs.delete(nodeId)
-      return undefined
-    }
-    const nowMs = this.#needs.clock.nowMs()
-    const sinceMs = this.#engineDownSinceMs.get(nodeId) ?? nowMs
-    this.#engineDownSinceMs.set(nodeId, sinceMs)
-    return { forMs: nowMs - sinceMs, haveContainersExited: outage.haveContainersExited === true }
+    if (!isOngoing) starts.delete(nodeId)
+    else if (!starts.has(nodeId)) starts.set(nodeId, nowMs)
+    return nowMs - (starts.get(nodeId) ?? nowMs)
   }
 
   /**

@@ -322,7 +322,7 @@ export class StoredOrchestrator
   ): Promise<RolloutStatus> {
     return this.#serialise(async () => {
       const plan = this.#known(service)
-      const generation = this.#nextGeneration(service)
+      const generation = this.#needs.state.lastGeneration(service) + 1
       const atMs = this.#needs.clock.wallMs()
       const varied = { ...deploymentOf(plan), generation, by, atMs, ...vary(generation) }
       // One-off jobs and previews may have missed a change of their variables.
@@ -380,16 +380,8 @@ export class StoredOrchestrator
 
   async #save(plan: ServicePlan): Promise<RolloutStatus> {
     await this.#needs.state.setPlan(plan)
-    await this.#passNow()
-    return rolloutStatus(this.#known(plan.service), this.#needs.reconciler.reports())
-  }
-
-  /**
-   * Runs a reconciliation pass after a command. The command's change is already durable, so a failed pass is retried and does not fail the
-   * command.
-   */
-  async #passNow(): Promise<void> {
     await this.#needs.reconciler.passOrRetry()
+    return rolloutStatus(this.#known(plan.service), this.#needs.reconciler.reports())
   }
 
   /** Removes the bundles of versions that are no longer retained. Never rejects. */
@@ -409,12 +401,8 @@ export class StoredOrchestrator
       if (isDrained) this.#sizeLimit.checkDrain(nodeId)
       await state.setDrained(nodeId, isDrained)
       log.info(isDrained ? 'Draining node' : 'Node undrained', { node: nodeId, by })
-      await this.#passNow()
+      await this.#needs.reconciler.passOrRetry()
     })
-  }
-
-  #nextGeneration(service: string): number {
-    return this.#needs.state.lastGeneration(service) + 1
   }
 
   #known(service: string): ServicePlan {

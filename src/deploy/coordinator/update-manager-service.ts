@@ -1,13 +1,18 @@
 import { z } from 'zod'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import { defineService, method, type MethodCall, type ServiceDefinition, requireUser } from '../../service/index.ts'
-import { type DeployRequest, visibleDeployment } from '../contract/deployment.ts'
+import { visibleDeployment } from '../contract/deployment.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
 
 const SERVICE_NAME = z.string().min(1).max(63)
 const NAMED = z.strictObject({ service_name: SERVICE_NAME })
 /** How long the canary node is watched before the other nodes are updated. */
 const CANARY_WATCH_MS = 60_000
+const STRATEGIES = {
+  rolling: { kind: 'rolling', batch: 1 },
+  canary: { kind: 'canary', nodes: 1, watchMs: CANARY_WATCH_MS, batch: 1 },
+  all_at_once: { kind: 'all-at-once' },
+} as const
 
 /** Creates the coordinators' built-in service `update_manager`, which exposes rollouts under the method names that P2P Core version 2 used. */
 export function createUpdateManagerService(
@@ -31,7 +36,7 @@ export function createUpdateManagerService(
           force: z.boolean().default(false),
         }),
         async handler({ service_name: service, artifact, strategy, force }, call) {
-          const update = strategy && { update: strategyOf(strategy) }
+          const update = strategy && { update: STRATEGIES[strategy] }
           const by = user(call, 'start_update')
           return {
             success: true,
@@ -80,15 +85,4 @@ export function createUpdateManagerService(
       }),
     },
   })
-}
-
-function strategyOf(strategy: 'rolling' | 'canary' | 'all_at_once'): NonNullable<DeployRequest['update']> {
-  switch (strategy) {
-    case 'rolling':
-      return { kind: 'rolling', batch: 1 }
-    case 'canary':
-      return { kind: 'canary', nodes: 1, watchMs: CANARY_WATCH_MS, batch: 1 }
-    case 'all_at_once':
-      return { kind: 'all-at-once' }
-  }
 }

@@ -5,6 +5,7 @@ import { comparisonLines, type ShownRow, takenBack } from '../comparison-text.ts
 import type { RollbackPreview } from '../rollback.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { plain, type TextStyle } from '../../../base/text/plain.ts'
+import { plural } from '../../../base/text/plural.ts'
 
 const NAME_WIDTH_MAX = 32
 
@@ -106,9 +107,9 @@ function nodeLines({ nodes }: ShownPlan, style: TextStyle): string[] {
     'On the nodes:',
     ...changed.map(({ node_id: id, from, to, replaces }) => {
       const name = plain(id).padEnd(width)
-      if (from === 0) return style('green', `  + ${name}  ${instances(to)}`)
-      if (to === 0) return style('red', `  - ${name}  ${instances(from)}`)
-      const change = from === to ? instances(to) : `${from} -> ${instances(to)}`
+      if (from === 0) return style('green', `  + ${name}  ${plural(to, 'instance')}`)
+      if (to === 0) return style('red', `  - ${name}  ${plural(from, 'instance')}`)
+      const change = from === to ? plural(to, 'instance') : `${from} -> ${plural(to, 'instance')}`
       return style('yellow', `  ~ ${name}  ${change}${replaces ? ', replaced' : ''}`)
     }),
   ]
@@ -117,10 +118,6 @@ function nodeLines({ nodes }: ShownPlan, style: TextStyle): string[] {
 /** Returns the width to pad names to. */
 function columnWidth(names: readonly string[]): number {
   return Math.min(NAME_WIDTH_MAX, Math.max(0, ...names.map((name) => plain(name).length)))
-}
-
-function instances(count: number): string {
-  return `${count} ${count === 1 ? 'instance' : 'instances'}`
 }
 
 export function remarkLines(

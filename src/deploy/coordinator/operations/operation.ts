@@ -223,3 +223,13 @@ export function isDeploying(operation: StoredOperation, service: string): boolea
   if (operation.kind !== 'deploy') return false
   return stepsOf(operation, 'deploy').some((step) => step.service === service && !hasEnded(step))
 }
+
+/** Returns these indexes, and those of all the steps for which their steps wait, directly or not. */
+export function withAwaited(steps: readonly PlannedStep[], indexes: readonly number[]): Set<number> {
+  const awaited = new Set(indexes)
+  for (const index of awaited) {
+    const { needs = [], after = [] } = steps[index] ?? {}
+    for (const other of [...needs, ...after]) awaited.add(other)
+  }
+  return awaited
+}

@@ -13,6 +13,7 @@ import {
   type StepRunners,
   stepsOf,
   type StoredOperation,
+  withAwaited,
 } from '../operations/operation.ts'
 import { migrationAdvice } from './migration-advice.ts'
 import { eventualHosts, type SiteHosts } from './site-hosts.ts'
@@ -104,7 +105,7 @@ export class OperationGate {
       const receiver = indexOf(service)
       const giver = indexOf(hosts.holderOf(host)?.service)
       const step = ordered[giver]
-      if (step?.action !== 'deploy' || receiver === -1 || awaitedBy(ordered, receiver).has(giver)) continue
+      if (step?.action !== 'deploy' || receiver === -1 || withAwaited(ordered, [receiver]).has(giver)) continue
 
       // The receiver may need the giver's migration, or a port that the giver still holds.
       const current = this.#needs.state.deployment(step.service)
@@ -206,14 +207,4 @@ function onlyReplacesVersions(operation: StoredOperation): boolean {
 function publicPages(all: SiteHosts, service: string, check: CheckedSite['check']): Page[] {
   const hosts = all.hostsOf(service)
   return hosts.length === 0 ? [] : pagesOf({ hosts, check, routes: all.routesOf(service) })
-}
-
-/** Returns a step's index, and those of all steps that it waits for. */
-function awaitedBy(steps: readonly PlannedStep[], index: number): Set<number> {
-  const awaited = new Set([index])
-  for (const each of awaited) {
-    const { needs = [], after = [] } = steps[each] ?? {}
-    for (const other of [...needs, ...after]) awaited.add(other)
-  }
-  return awaited
 }

@@ -2,7 +2,14 @@ import type { Deployment, DeploymentStatus, MoveRequest } from '../../contract/d
 import { placesOf } from '../../contract/move-progress.ts'
 import type { HostRoute, HostSteps } from '../../contract/host-steps.ts'
 import { deploymentOf, type ServicePlan, stopOrderOf } from '../../plan/index.ts'
-import { allOf, type PlannedStep, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import {
+  allOf,
+  type PlannedStep,
+  type Step,
+  stepsOf,
+  type StoredOperation,
+  withAwaited,
+} from '../operations/operation.ts'
 import type { LastStep } from './project-features.ts'
 
 /* Pure planners of a project's operations. Services are always given after those that they depend on. */
@@ -83,9 +90,7 @@ export function withShrinkingFirst(
   { growing, shrinking }: { growing: readonly string[]; shrinking: readonly string[] },
 ): PlannedStep[] {
   const first = indexesOf(rollouts, shrinking)
-  const awaited = new Set(first)
-  for (const index of awaited)
-    for (const other of [...(rollouts[index]?.needs ?? []), ...(rollouts[index]?.after ?? [])]) awaited.add(other)
+  const awaited = withAwaited(rollouts, first)
   const waiting = indexesOf(rollouts, growing).filter((index) => first.length > 0 && !awaited.has(index))
   return rollouts.map((step, index) =>
     waiting.includes(index) ? { ...step, needs: [...new Set([...(step.needs ?? []), ...first])] } : step,

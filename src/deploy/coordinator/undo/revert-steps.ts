@@ -6,7 +6,14 @@ import {
   undoVerdict,
   UNKNOWN_EFFECTS,
 } from '../../contract/undo-verdict.ts'
-import { allOf, type PlannedStep, type Step, stepsOf, type StoredOperation } from '../operations/operation.ts'
+import {
+  allOf,
+  type PlannedStep,
+  type Step,
+  stepsOf,
+  type StoredOperation,
+  withAwaited,
+} from '../operations/operation.ts'
 
 /* Takes back the rollouts of an operation that has failed or was cancelled. */
 
@@ -104,21 +111,12 @@ function finishedRollouts(operation: StoredOperation, actor: UndoActor): Finishe
   })
 
   // A service that stays may call a method that only the new version of another has, so whatever had to change before it stays too.
+  const { steps } = operation
   const kept = finished.filter(({ verdict }) => verdict.answer !== 'go')
   return finished.map((rollout) => {
-    const follower = kept.find(({ step }) => predecessorsOf(operation, step).has(rollout.step))
+    const follower = kept.find(({ step }) => withAwaited(steps, [steps.indexOf(step)]).has(steps.indexOf(rollout.step)))
     return follower && rollout.verdict.answer === 'go' ? { ...rollout, verdict: follower.verdict } : rollout
   })
-}
-
-/** Returns the steps that a step has waited for, directly or through other steps. */
-function predecessorsOf({ steps }: StoredOperation, step: Step): Set<Step> {
-  const found = new Set([step])
-  for (const { needs = [], after = [] } of found)
-    for (const index of [...needs, ...after]) found.add(steps[index] as Step)
-
-  found.delete(step)
-  return found
 }
 
 function begunRollouts(operation: StoredOperation): Rollout[] {

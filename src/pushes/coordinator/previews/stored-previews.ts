@@ -2,7 +2,6 @@ import { DeployError, messageOf } from '../../../base/errors.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { isServiceName } from '../../../base/services/service-name.ts'
 import type { Timer } from '../../../base/time.ts'
-import type { OperationTarget } from '../../../deploy/contract/operation.ts'
 import { StoredRehearsals, type StoredRehearsalsNeeds } from './stored-rehearsals.ts'
 import { toCamelCase } from '../../../base/json/field-names.ts'
 import { ALLOW_PREVIEWS, PREVIEW_LIMITS } from '../../contract/preview-schemas.ts'
@@ -22,7 +21,7 @@ import { deploymentOf } from '../../../deploy/plan/index.ts'
 import type { OperationRunner } from '../../../deploy/coordinator/operations/operation-runner.ts'
 import { actorOf } from '../../../deploy/coordinator/operations/operation-text.ts'
 import type { ServiceChanges } from '../../../deploy/coordinator/operations/service-changes.ts'
-import { plansOf } from '../../../deploy/coordinator/projects/project-services.ts'
+import { plansOf, projectTarget } from '../../../deploy/coordinator/projects/project-services.ts'
 import { confineRequest } from './confine-request.ts'
 import type { ProjectErasureNeeds } from '../../../deploy/coordinator/deletion/project-erasure.ts'
 import { PreviewRemoval } from './preview-removal.ts'
@@ -156,12 +155,7 @@ export class StoredPreviews implements Previews {
       throw new DeployError('P2P_DEPLOY_INVALID', `This preview must be deployed as the project ${runsAs}`)
     return confineRequest(request, preview.name, {
       isBucket: (artifact) => this.#needs.artifacts.get(artifact)?.manifest.managedBucket !== undefined,
-      settings: this.#check(preview.project, preview.name, {
-        isAgent: request.isAgent,
-        isFromDeployer: request.isFromDeployer,
-        isRehearsal: request.preview?.isRehearsal,
-        rehearsalId: request.preview?.rehearsalId,
-      }),
+      settings: this.#check(preview.project, preview.name, { ...request, ...request.preview }),
       services: projects.servicesOf(runsAs),
       hasSecret: (name) => secrets.version(name) !== undefined,
       isForeignSecret: (name) => this.isForeignSecret(preview.project, name),
@@ -350,14 +344,14 @@ export class StoredPreviews implements Previews {
 
   /** A preview that is being deployed is still wanted. */
   #hasExpired({ runsAs, expiresAtMs, rehearsal }: PreviewRecord): boolean {
-    const isBusy = this.#needs.runner.workingOn(targetOf(runsAs)) !== undefined
+    const isBusy = this.#needs.runner.workingOn(projectTarget(runsAs)) !== undefined
     if (rehearsal) return this.rehearsals.isAbandoned(runsAs, isBusy)
     return expiresAtMs <= this.#needs.clock.wallMs() && !isBusy
   }
 
   #isDeployed(project: string): boolean {
     const { records, runner } = this.#needs
-    return records.get(project).deploy?.state === 'succeeded' && !runner.workingOn(targetOf(project))
+    return records.get(project).deploy?.state === 'succeeded' && !runner.workingOn(projectTarget(project))
   }
 
   async #continueRemoval(runsAs: string): Promise<void> {
@@ -387,7 +381,7 @@ export class StoredPreviews implements Previews {
       if (restore?.state === 'failed') throw refusal(restore.message ?? 'the restore has failed')
       for (const { service } of plansOf(runsAs, state.plans()).filter((plan) => deploymentOf(plan).release)) {
         await changes.deploy({ service, repeatsRelease: true, reason: `seeded from ${from}` }, by)
-        const running = runner.workingOn(targetOf(runsAs))
+        const running = runner.workingOn(projectTarget(runsAs))
         if (running) await runner.ended(running.id)
         const { state: result, reason } = state.plan(service)?.rollout ?? {}
         if (result !== 'succeeded') throw refusal(`${service}: ${reason}`)
@@ -438,10 +432,6 @@ function requireOfAgent({ name, isOfAgent }: PreviewRecord): void {
 function rehearsalBusy({ project, name, by, isOfAgent }: PreviewRecord): DeployError {
   const message = `${actorOf(by)} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
   return new DeployError('P2P_DEPLOY_BUSY', message, { rehearser: isOfAgent ? 'agent' : 'user' })
-}
-
-function targetOf(project: string): OperationTarget {
-  return { scope: 'project', subject: project }
 }
 
 function refusal(message: string): DeployError {

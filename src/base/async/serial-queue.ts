@@ -16,7 +16,7 @@ export class SerialQueue {
     return turn
   }
 
-  /** Like `run`, but joins the task of an earlier call that has not begun yet. All calls on one queue must pass the same work. */
+  /** Like `run`, but joins the task of an earlier call that has not begun yet. Every call of it on one queue must pass the same work. */
   runMerged(work: () => Promise<void>): Promise<void> {
     this.#waiting ??= this.run(() => {
       this.#waiting = undefined

@@ -78,6 +78,7 @@ export class ClusterView {
     ]
   }
 
+  /** Returns how long an outage has lasted. Uses the monotonic clock, so that coordinator downtime and wall clock changes do not count. */
   #lastedMs(starts: Map<NodeId, number>, nodeId: NodeId, isOngoing: boolean): number {
     const nowMs = this.#needs.clock.nowMs()
     if (!isOngoing) starts.delete(nodeId)

@@ -2,7 +2,6 @@ import { DeployError } from '../../base/errors.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import type { SecretFacts, Secrets, SecretValue } from '../contract/secrets.ts'
-import { deploymentOf, type ServicePlan } from '../plan/index.ts'
 import { loginProblem } from './database-logins.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
@@ -10,13 +9,13 @@ import type { Reconciler } from './reconciler.ts'
 import type { StoredOrchestrator } from './stored-orchestrator.ts'
 import { brokenUrlWarnings } from './url-secrets.ts'
 import { BUCKET_SECRET_DIGITS, BUCKET_SECRETS } from '../../base/services/buckets.ts'
-import { secretNamesOf } from '../contract/deployment.ts'
+import { secretNamesOf, type Deployment } from '../contract/deployment.ts'
 
 export interface ManagedSecretsNeeds {
   store: SecretStore
   orchestrator: Pick<StoredOrchestrator, 'usersOf'>
   reconciler: Reconciler
-  state: Pick<DesiredState, 'plan' | 'index'>
+  state: Pick<DesiredState, 'deployment' | 'index'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   /** Rolls out the latest values of secrets to the services that use them. */
   renew: (names: readonly string[], by: string) => Promise<void>
@@ -72,7 +71,7 @@ export class ManagedSecrets implements Secrets {
   /** The apps would get a key that their bucket cannot accept. */
   #requireValidBucketKey({ name, value }: SecretValue): void {
     const { orchestrator, state } = this.#needs
-    const users = orchestrator.usersOf(name).map((service) => deploymentOf(state.plan(service) as ServicePlan))
+    const users = orchestrator.usersOf(name).map((service) => state.deployment(service) as Deployment)
     const owner = users.find(({ bucket, secrets }) => bucket && secrets[BUCKET_SECRETS.key] === name)
     if (!owner || (value.length === BUCKET_SECRET_DIGITS && /^[\da-f]+$/i.test(value))) return
 
@@ -84,7 +83,7 @@ export class ManagedSecrets implements Secrets {
     const { orchestrator, state, artifacts, store } = this.#needs
     const users = orchestrator.usersOf(name)
     const warnings = users.flatMap((service) => {
-      const deployment = deploymentOf(state.plan(service) as ServicePlan)
+      const deployment = state.deployment(service) as Deployment
       const { manifest } = artifacts.get(deployment.artifact) ?? {}
       return brokenUrlWarnings(deployment, manifest, (secret) => (secret === name ? value : undefined))
     })
@@ -97,8 +96,8 @@ export class ManagedSecrets implements Secrets {
   }
 
   mask(service: string, text: string): string {
-    const plan = this.#needs.state.plan(service)
-    const used = plan ? secretNamesOf(deploymentOf(plan)) : []
+    const deployment = this.#needs.state.deployment(service)
+    const used = deployment ? secretNamesOf(deployment) : []
     return new SecretMask(used.flatMap((name) => this.#needs.store.values(name))).text(text)
   }
 

@@ -20,7 +20,7 @@ export interface SiteSources {
   /** Their hosts count too, because they are routed only once the service is healthy. */
   running: readonly StoredOperation[]
   artifacts: Pick<OrchestratorArtifacts, 'get'>
-  state: Pick<DesiredState, 'plan'>
+  state: Pick<DesiredState, 'plan' | 'deployment'>
   reports: ReadonlyMap<NodeId, PlanReport>
 }
 

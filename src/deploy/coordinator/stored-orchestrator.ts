@@ -112,8 +112,8 @@ export class StoredOrchestrator
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
     const contracts = await this.#preview.contractsFor(request)
     const { artifacts, state } = this.#needs
-    const current = state.plan(request.service)
-    const requested = artifacts.get(request.artifact ?? (current ? deploymentOf(current).artifact : ''))
+    const current = state.deployment(request.service)
+    const requested = artifacts.get(request.artifact ?? current?.artifact ?? '')
     if (requested?.isSource)
       throw new DeployError('P2P_DEPLOY_INVALID', 'The bundle is source that has not been built. Deploy its p2p.yaml')
     if (requested?.manifest.kind === 'container' || limitsOf(request.rights))
@@ -138,8 +138,7 @@ export class StoredOrchestrator
   /** The log is written first: a command that ran without an entry would let older code run over its changes. */
   #logRelease(deployment: Deployment, operation: number): Promise<void> {
     const { state, releaseLog } = this.#needs
-    const neighbours = state.deployments()
-    return releaseLog.add(targetOf(deployment), releaseEventOf(deployment, neighbours, operation))
+    return releaseLog.add(targetOf(deployment), releaseEventOf(deployment, state.deployments(), operation))
   }
 
   scale(service: string, count: number | 'every', by: string): Promise<RolloutStatus> {
@@ -380,6 +379,7 @@ export class StoredOrchestrator
 
   async #save(plan: ServicePlan): Promise<RolloutStatus> {
     await this.#needs.state.setPlan(plan)
+    // The change is already durable, so a failed pass is retried and does not fail the command.
     await this.#needs.reconciler.passOrRetry()
     return rolloutStatus(this.#known(plan.service), this.#needs.reconciler.reports())
   }

@@ -54,9 +54,8 @@ export function ownSecrets(
   project: string,
   prefixes: readonly string[],
 ): { exclusive: string[]; shared: string[] } {
-  const deployments = state.deployments()
   const ofOthers = new Set([
-    ...deployments.flatMap((each) => (each.project === project ? [] : secretNamesOf(each))),
+    ...state.deployments().flatMap((each) => (each.project === project ? [] : secretNamesOf(each))),
     ...state.directories().flatMap((each) => (each.project === project ? [] : Object.values(each.secrets ?? {}))),
     ...records.all().flatMap((each) => (each.name === project ? [] : [...each.secrets, ...variableSecrets(each)])),
   ])

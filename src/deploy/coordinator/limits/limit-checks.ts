@@ -127,9 +127,7 @@ export class LimitChecks {
       ),
     )
     const { diskMb = 0 } = this.disks.get(owner) ?? {}
-    const added = deployments.filter((next) => {
-      return addsStorage(state.deployment(next.service), next, nodes)
-    })
+    const added = deployments.filter((next) => addsStorage(state.deployment(next.service), next, nodes))
     if (diskMb > (limits.diskMb ?? Infinity) && added.length > 0) {
       const effect = `this change would add instances or volumes to ${added.map(({ service }) => service).join(', ')}`
       refusals.push(refusal('diskMb', diskMb, effect, REDUCE.diskMb))

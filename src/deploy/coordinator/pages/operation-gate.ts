@@ -28,7 +28,7 @@ const LAST_VISIT_MS = 40_000
 type RolloutContext = StepContext<'deploy'> | StepContext<'renew'>
 
 export interface OperationGateNeeds {
-  state: Pick<DesiredState, 'plan' | 'history'>
+  state: Pick<DesiredState, 'plan' | 'deployment' | 'history'>
   visits: SiteVisits
 }
 

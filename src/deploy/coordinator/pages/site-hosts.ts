@@ -9,7 +9,7 @@ export const HOSTS_MAX = 8
 
 /** Says which service answers what, for one arrangement of the cluster's hosts. */
 export class SiteHosts {
-  readonly #state: Pick<DesiredState, 'plan'>
+  readonly #state: Pick<DesiredState, 'deployment'>
   readonly #byService: Map<string, ListedHost[]>
   /** A wildcard shares a group with the names that it matches, because those take requests from it. */
   readonly #groups: Map<string, (SiteRoute & Partial<ListedHost>)[]>
@@ -17,7 +17,7 @@ export class SiteHosts {
   readonly #byOwner: Map<string, string[]>
 
   /** @param redirects the hosts that a gateway answers itself */
-  constructor(state: Pick<DesiredState, 'plan'>, hosts: readonly ListedHost[], redirects: readonly string[]) {
+  constructor(state: Pick<DesiredState, 'deployment'>, hosts: readonly ListedHost[], redirects: readonly string[]) {
     const all = [...hosts, ...redirects.map((host) => ({ host }))]
     const visited = hosts.filter(({ grpc }) => !grpc).sort((a, b) => wildcardsLast(a.host, b.host))
     this.#state = state

@@ -36,7 +36,7 @@ export interface SiteVisitsNeeds {
   log: Logger
   calls: Caller
   identity: NodeIdentity
-  state: Pick<DesiredState, 'plan'>
+  state: Pick<DesiredState, 'plan' | 'deployment'>
   reconciler: Pick<Reconciler, 'reports'>
   router: () => Pick<HostRouter, 'list' | 'redirects'>
 }

@@ -13,7 +13,7 @@ import { BUCKET_SECRETS, requestsBucket } from '../../../base/services/buckets.t
 export type GeneratedSecret = NonNullable<RequestedService['generatedSecrets']>[number]
 
 interface GenerationNeeds {
-  state: Pick<DesiredState, 'plan' | 'plans' | 'directories'>
+  state: Pick<DesiredState, 'plan' | 'plans' | 'deployments' | 'directories'>
   secrets: Pick<SecretStore, 'version' | 'isLost'>
 }
 

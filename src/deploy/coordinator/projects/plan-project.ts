@@ -230,10 +230,9 @@ function withAdoptedServices({ needs, request, unlisted }: ProjectPlanning): Pro
 
 /** Includes the projects that have been removed. */
 function projectNames({ records, state }: ProjectNeeds): string[] {
-  const deployments = state.deployments()
   return [
     ...records.all().map(({ name }) => name),
-    ...deployments.flatMap((each) => each.project ?? each.network ?? []),
+    ...state.deployments().flatMap((each) => each.project ?? each.network ?? []),
   ]
 }
 

@@ -15,20 +15,19 @@ export async function planCallOrder(
   request: ProjectRequest,
   predecessorsOf: (service: string) => readonly string[],
 ): Promise<CallOrder> {
-  const { orchestrator, scopes, callers, records } = needs
+  const { state, orchestrator, scopes, callers, records } = needs
   const changing = request.services.filter((wanted) => {
     const { artifact } = wanted.request
     return (
       artifact !== undefined &&
-      artifact !== needs.state.deployment(wanted.service)?.artifact &&
+      artifact !== state.deployment(wanted.service)?.artifact &&
       scopes.makesCalls({ artifact })
     )
   })
-  if (changing.length < 2 || changing.every(({ service }) => !needs.state.deployment(service)?.artifact))
-    return NO_CALL_ORDER
+  if (changing.length < 2 || changing.every(({ service }) => !state.deployment(service)?.artifact)) return NO_CALL_ORDER
 
   const contractOf = async ({ service, request: own }: RequestedService): Promise<ChangedContract> => {
-    const before = needs.state.deployment(service)?.artifact
+    const before = state.deployment(service)?.artifact
     const contracts = await orchestrator.contractsFor({ ...own, service })
     return {
       service,
@@ -65,7 +64,7 @@ export function endingCalls(
   request: ProjectRequest,
   wanted: RequestedService,
 ): DeployRequest['endingCalls'] {
-  const { records, callers } = needs
+  const { state, records, callers } = needs
   const { project, services, rollback } = request
   const stored = records.get(project).scope?.calls ?? {}
   const good = records.revisions(project).filter(({ state }) => state === 'succeeded')
@@ -74,8 +73,7 @@ export function endingCalls(
 
   const ends = (caller: string, method: string): boolean => {
     const next = services.find(({ service }) => service === caller)
-    if (!next)
-      return rollback !== undefined && request.prune === true && needs.state.deployment(caller)?.project === project
+    if (!next) return rollback !== undefined && request.prune === true && state.deployment(caller)?.project === project
 
     const haveRunTogether = good.some((revision) =>
       [next, wanted].every(

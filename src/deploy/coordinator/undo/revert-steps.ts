@@ -99,6 +99,7 @@ export function stepsAfterFailure(operation: StoredOperation): PlannedStep[] | u
 }
 
 function finishedRollouts(operation: StoredOperation, actor: UndoActor): FinishedRollout[] {
+  const { steps } = operation
   const effects = effectsSoFar(operation) ?? UNKNOWN_EFFECTS
   const finished = begunRollouts(operation).flatMap((step): FinishedRollout[] => {
     const from = 'from' in step ? step.from : undefined
@@ -111,7 +112,6 @@ function finishedRollouts(operation: StoredOperation, actor: UndoActor): Finishe
   })
 
   // A service that stays may call a method that only the new version of another has, so whatever had to change before it stays too.
-  const { steps } = operation
   const kept = finished.filter(({ verdict }) => verdict.answer !== 'go')
   return finished.map((rollout) => {
     const follower = kept.find(({ step }) => withAwaited(steps, [steps.indexOf(step)]).has(steps.indexOf(rollout.step)))

@@ -51,7 +51,7 @@ export function withdrawnAccess(before: Deployment, after: Deployment, ignored: 
 
 /** Describes the secrets and access that a rollback gives back to a service. Someone may have taken them away on purpose. */
 export function restoredAccess(
-  { state, secrets }: { state: Pick<DesiredState, 'plans'>; secrets: Pick<SecretStore, 'version'> },
+  { state, secrets }: { state: Pick<DesiredState, 'deployments'>; secrets: Pick<SecretStore, 'version'> },
   current: Deployment,
   result: Deployment,
 ): string[] {

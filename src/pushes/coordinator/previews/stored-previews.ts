@@ -155,7 +155,12 @@ export class StoredPreviews implements Previews {
       throw new DeployError('P2P_DEPLOY_INVALID', `This preview must be deployed as the project ${runsAs}`)
     return confineRequest(request, preview.name, {
       isBucket: (artifact) => this.#needs.artifacts.get(artifact)?.manifest.managedBucket !== undefined,
-      settings: this.#check(preview.project, preview.name, { ...request, ...request.preview }),
+      settings: this.#check(preview.project, preview.name, {
+        isAgent: request.isAgent,
+        isFromDeployer: request.isFromDeployer,
+        isRehearsal: request.preview?.isRehearsal,
+        rehearsalId: request.preview?.rehearsalId,
+      }),
       services: projects.servicesOf(runsAs),
       hasSecret: (name) => secrets.version(name) !== undefined,
       isForeignSecret: (name) => this.isForeignSecret(preview.project, name),

@@ -1,11 +1,8 @@
 import type { NodeVerifier } from '../../base/secrets/credentials.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import type { Random } from '../../base/random.ts'
 import { type Recovery, RECOVERY_WORDS, type RecoverySource } from '../../base/cluster/recovery.ts'
-import type { Clock } from '../../base/time.ts'
-import type { Caller } from '../../service/index.ts'
 import type { Deployment } from '../contract/deployment.ts'
 import type { ClusterRecovery, RecoveryDifferences } from '../contract/recovery.ts'
 import type { RecoveryChoice } from '../contract/recovery-choice.ts'
@@ -15,12 +12,10 @@ import type { DesiredState } from './desired-state.ts'
 import { heldPlan } from './held-plan.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { Reconciler } from './reconciler.ts'
+import type { AgentCallNeeds } from './call-agent.ts'
 
-export interface ClusterRecoveryNeeds {
-  clock: Clock
-  random: Random
+export interface ClusterRecoveryNeeds extends AgentCallNeeds {
   log: Logger
-  calls: Caller
   verifier: NodeVerifier
   recovery: Recovery
   state: DesiredState
@@ -38,11 +33,9 @@ interface ReportedPlans {
 /** Compares the services in a restored vault with the nodes' signed plans, which may be newer. If the user chooses, it adopts the nodes' plans. */
 export class PlanRecovery implements ClusterRecovery {
   readonly #needs: ClusterRecoveryNeeds
-  readonly #identity: NodeIdentity
 
-  constructor(needs: ClusterRecoveryNeeds, identity: NodeIdentity) {
+  constructor(needs: ClusterRecoveryNeeds) {
     this.#needs = needs
-    this.#identity = identity
   }
 
   get pendingSinceMs(): number | undefined {
@@ -126,7 +119,7 @@ export class PlanRecovery implements ClusterRecovery {
   /** Requests the plan of every node. This node is skipped if its own plan comes from a backup. */
   async #collectPlans(): Promise<ReportedPlans> {
     const reported: ReportedPlans = { plans: [], silent: [] }
-    const own = this.source === 'backup' ? [] : [this.#identity.nodeId]
+    const own = this.source === 'backup' ? [] : [this.#needs.identity.nodeId]
     await Promise.all(
       [...this.#needs.reconciler.presentNodes(), ...own].map(async (nodeId) => {
         try {
@@ -140,7 +133,7 @@ export class PlanRecovery implements ClusterRecovery {
   }
 
   async #planOf(nodeId: NodeId): Promise<ReportedPlans['plans'][number]> {
-    const plan = await heldPlan(this.#needs, this.#identity, nodeId)
+    const plan = await heldPlan(this.#needs, nodeId)
     if (!plan) return { nodeId, revision: 0, isNewer: false, assignments: [] }
     const { revision, assignments } = plan
     return { nodeId, revision, assignments, isNewer: revision > (this.#needs.state.sent(nodeId)?.revision ?? 0) }

@@ -1,10 +1,9 @@
 import { z } from 'zod'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { UNUSED_DIRECTORY, type UnusedDataAdmin, type UnusedDirectory } from '../../data/contract/unused-data.ts'
 import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX } from '../../data/contract/time-limits.ts'
-import { contextOfNode } from '../../service/index.ts'
 import { deploymentOf, isContainer, type ServicePlan } from '../plan/index.ts'
 import { directoriesIn } from '../plan/move-group.ts'
 import { usesDataOn } from '../plan/move.ts'
@@ -18,6 +17,7 @@ import { INSPECTED_DATA, WRITTEN_DATA, WRITTEN_DATA_CALL_MS_MAX } from '../../ru
 import type { FillRequest } from '../../runtime/index.ts'
 import { notDataDirectory } from '../contract/outside-data.ts'
 import { reportedOutsideData } from './written/reported-data.ts'
+import { callAgent } from './call-agent.ts'
 
 const LISTED = z.object({ copies: z.array(UNUSED_DIRECTORY) })
 const LISTED_FILES = z.array(z.tuple([z.string(), z.string()]))
@@ -41,11 +41,9 @@ export interface ClusterUnusedDataNeeds extends ServiceMoverNeeds, Pick<VolumeLi
 /** Manages the unused data of services on all nodes. Only the coordinator knows where a stopped service has its data. */
 export class ClusterUnusedData implements UnusedDataAdmin {
   readonly #needs: ClusterUnusedDataNeeds
-  readonly #identity: NodeIdentity
 
-  constructor(needs: ClusterUnusedDataNeeds, identity: NodeIdentity) {
+  constructor(needs: ClusterUnusedDataNeeds) {
     this.#needs = needs
-    this.#identity = identity
   }
 
   async list(directory?: string): ReturnType<UnusedDataAdmin['list']> {
@@ -209,14 +207,13 @@ export class ClusterUnusedData implements UnusedDataAdmin {
   }
 
   async #call(nodeId: NodeId, method: string, params: object, timeoutMs: number): Promise<unknown> {
-    const { calls, reconciler } = this.#needs
+    const { reconciler } = this.#needs
     const refusalError = (why: string): DeployError =>
       new DeployError('P2P_DEPLOY_REFUSED', `Node ${nodeId} ${why}`, { node: nodeId })
     const status = reconciler.planNodes().find((node) => node.nodeId === nodeId)?.status
     if (status === undefined) throw refusalError('is unknown. List the unused data with: p2p data')
     if (!isOnline({ status })) throw refusalError('is offline')
-    const context = contextOfNode(this.#needs, this.#identity, 'orchestrator', timeoutMs, new AbortController().signal)
-    return calls.call(`deploy_agent/${method}`, params, context, nodeId)
+    return callAgent(this.#needs, nodeId, method, params, timeoutMs)
   }
 }
 

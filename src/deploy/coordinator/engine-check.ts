@@ -1,7 +1,5 @@
-import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
-import type { Random } from '../../base/random.ts'
-import type { Clock } from '../../base/time.ts'
-import { type Caller, contextOfNode } from '../../service/index.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
+import { type AgentCallNeeds, callAgent } from './call-agent.ts'
 
 /** Longer than the time that a node waits for its engine. */
 const CHECK_MS_MAX = 15_000
@@ -12,16 +10,12 @@ const REUSE_MS = 500
 export type EngineCheck = (nodeIds: readonly NodeId[]) => Promise<string[]>
 
 /** A node that is unreachable is not reported, because the rollout deals with it. */
-export function engineCheck(
-  needs: { clock: Clock; random: Random; calls: Caller },
-  identity: NodeIdentity,
-): EngineCheck {
+export function engineCheck(needs: AgentCallNeeds): EngineCheck {
   const respondedMs = new Map<NodeId, number>()
   const check = async (nodeId: NodeId): Promise<string[]> => {
     for (const [other, atMs] of respondedMs) if (needs.clock.nowMs() - atMs >= REUSE_MS) respondedMs.delete(other)
     if (respondedMs.has(nodeId)) return []
-    const context = contextOfNode(needs, identity, 'orchestrator', CHECK_MS_MAX, new AbortController().signal)
-    const response = await needs.calls.call('deploy_agent/check_engine', {}, context, nodeId).catch(() => undefined)
+    const response = await callAgent(needs, nodeId, 'check_engine', {}, CHECK_MS_MAX).catch(() => undefined)
     const problem = (response as { problem: string | null } | undefined)?.problem
     if (problem === null) respondedMs.set(nodeId, needs.clock.nowMs())
     return problem ? [`${nodeId}: ${problem}`] : []

@@ -1,11 +1,9 @@
 import type { NodeVerifier } from '../../base/secrets/credentials.ts'
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
-import type { Random } from '../../base/random.ts'
-import type { Clock } from '../../base/time.ts'
-import { type Caller, contextOfNode } from '../../service/index.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { NodePlan } from '../model.ts'
 import { type SignedPlan, verifiedPlan } from '../signed-plan.ts'
+import { type AgentCallNeeds, callAgent } from './call-agent.ts'
 
 const CALL_TIMEOUT_MS = 10_000
 
@@ -15,15 +13,13 @@ const CALL_TIMEOUT_MS = 10_000
  * @throws {DeployError} P2P_DEPLOY_PLAN_REJECTED if the plan was not signed for that node by a coordinator of this cluster
  */
 export async function heldPlan(
-  needs: { clock: Clock; random: Random; calls: Caller; verifier: NodeVerifier },
-  identity: NodeIdentity,
+  needs: AgentCallNeeds & { verifier: NodeVerifier },
   nodeId: NodeId,
 ): Promise<NodePlan | undefined> {
-  const context = contextOfNode(needs, identity, 'orchestrator', CALL_TIMEOUT_MS, new AbortController().signal)
-  const response = await needs.calls.call('deploy_agent/get_plan', {}, context, nodeId)
+  const response = await callAgent(needs, nodeId, 'get_plan', {}, CALL_TIMEOUT_MS)
   const { signed } = response as { signed: SignedPlan | null }
   if (!signed) return undefined
-  const plan = verifiedPlan(needs.verifier, signed, identity.cluster, { isFormerAllowed: true })
+  const plan = verifiedPlan(needs.verifier, signed, needs.identity.cluster, { isFormerAllowed: true })
   if (plan?.nodeId === nodeId) return plan
   throw new DeployError('P2P_DEPLOY_PLAN_REJECTED', 'its plan is not signed by a coordinator of this cluster')
 }

@@ -1,15 +1,13 @@
 import { toHex } from '../../base/binary/bytes.ts'
 import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts'
 import { DeployError, messageOf } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { isOnline, type Member } from '../../base/cluster/member.ts'
-import type { Random } from '../../base/random.ts'
 import { type Recovery, requireConfirmed } from '../../base/cluster/recovery.ts'
 import type { Timer } from '../../base/time.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { Assignment, AssignmentReport, PlanReport } from '../model.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { DataProblem, Deployment } from '../contract/deployment.ts'
@@ -36,6 +34,7 @@ import { heldPlan } from './held-plan.ts'
 import { NodePlans, type NodePlansNeeds } from './node-plans.ts'
 import { PlanSender } from './plan-sender.ts'
 import { standbyOn } from '../../databases/contract/replication.ts'
+import { type AgentCallNeeds, callAgent } from './call-agent.ts'
 
 const CALL_TIMEOUT_MS = 10_000
 /** Delay before a reconciliation pass is retried if its result could not be stored, for example because the disk was full. */
@@ -44,10 +43,8 @@ const PASS_RETRY_MS = 1_000
 const FIRST_GOSSIP_MS = 10_000
 const LEASE_ID_BYTES = 12
 
-export interface ReconcilerNeeds extends ClusterViewNeeds, NodePlansNeeds {
-  random: Random
+export interface ReconcilerNeeds extends AgentCallNeeds, ClusterViewNeeds, NodePlansNeeds {
   log: Logger
-  calls: Caller
   signer: NodeSigner
   verifier: NodeVerifier
   recovery: Recovery
@@ -81,7 +78,6 @@ export class Reconciler {
   readonly replication: ReplicationPlanner
   readonly advice: LostDataAdvice
   readonly #needs: ReconcilerNeeds
-  readonly #identity: NodeIdentity
   readonly #sender: PlanSender
   readonly #reports = new Map<NodeId, StoredReport>()
   readonly #view: ClusterView
@@ -99,22 +95,16 @@ export class Reconciler {
   #nextPass: Timer | undefined
   #unsubscribe: (() => void) | undefined
 
-  constructor(needs: ReconcilerNeeds, identity: NodeIdentity) {
-    const { clock, random, log, state, signer, membership, recovery } = needs
+  constructor(needs: ReconcilerNeeds) {
+    const { membership } = needs
     this.#needs = needs
-    this.#identity = identity
     this.replication = needs.replication
     this.advice = needs.advice
     const reportOf = (nodeId: NodeId): PlanReport | undefined => this.#reports.get(nodeId)?.report
     this.#view = new ClusterView(needs, reportOf, (nodeId) => this.#sender.failure(nodeId))
-    this.#nodePlans = new NodePlans(needs, reportOf, identity.cluster)
+    this.#nodePlans = new NodePlans(needs, reportOf, needs.identity.cluster)
     this.#sender = new PlanSender({
-      clock,
-      random,
-      log,
-      state,
-      signer,
-      recovery,
+      ...needs,
       isHeard: (nodeId) => isOnline(membership.get(nodeId)) && this.#reports.has(nodeId),
       servicesOn: (nodeId) => reportOf(nodeId)?.assignments.map(({ service }) => service) ?? [],
       give: (nodeId, signed, signal) => this.#send(nodeId, signed, signal),
@@ -306,7 +296,7 @@ export class Reconciler {
    */
   async #checkForNewerPlan(nodeId: NodeId): Promise<void> {
     try {
-      const held = await heldPlan(this.#needs, this.#identity, nodeId)
+      const held = await heldPlan(this.#needs, nodeId)
       if (held && this.#sender.claimsNewer(nodeId, held.revision)) await this.#needs.recovery.begin()
     } catch (error) {
       const facts = { node: nodeId, reason: messageOf(error) }
@@ -343,7 +333,7 @@ export class Reconciler {
   /** Returns the online nodes other than this one. */
   presentNodes(): NodeId[] {
     const current = this.#needs.membership.members().filter(isOnline)
-    return current.map(({ record }) => record.nodeId).filter((nodeId) => nodeId !== this.#identity.nodeId)
+    return current.map(({ record }) => record.nodeId).filter((nodeId) => nodeId !== this.#needs.identity.nodeId)
   }
 
   /** Schedules a reconciliation pass. All requests made before the pass starts share that pass. */
@@ -381,7 +371,7 @@ export class Reconciler {
     const input = {
       elapsedMs: this.#lastPassMs === undefined ? 0 : nowMs - this.#lastPassMs,
       wallMs: clock.wallMs(),
-      slowdown: this.#needs.membership.timeoutFactor?.(this.#identity.nodeId),
+      slowdown: this.#needs.membership.timeoutFactor?.(this.#needs.identity.nodeId),
       plans: state.plans(),
       nodes,
       reports: this.reports(),
@@ -455,9 +445,7 @@ export class Reconciler {
   }
 
   async #send(nodeId: NodeId, { plan, signature, chain }: SignedPlan, signal: AbortSignal): Promise<void> {
-    const context = contextOfNode(this.#needs, this.#identity, 'orchestrator', CALL_TIMEOUT_MS, signal)
-    const params = { plan, signature, chain }
-    await this.#needs.calls.call('deploy_agent/take_plan', params, context, nodeId)
+    await callAgent(this.#needs, nodeId, 'take_plan', { plan, signature, chain }, CALL_TIMEOUT_MS, signal)
   }
 
   /**

@@ -1,10 +1,7 @@
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { DeployError } from '../../base/errors.ts'
-import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import type { Random } from '../../base/random.ts'
-import type { Clock } from '../../base/time.ts'
-import { type Caller, contextOfNode } from '../../service/index.ts'
 import type { MoveRequest } from '../contract/deployment.ts'
 import { type DataSize, notEnoughSpace } from '../../data/index.ts'
 import { cancelMove, type ServicePlan } from '../plan/index.ts'
@@ -15,15 +12,13 @@ import { type DirectoryRecord, recordWithout } from '../plan/volume-directories.
 import type { DesiredState } from './desired-state.ts'
 import { homeWarnings } from './home-warnings.ts'
 import type { Reconciler } from './reconciler.ts'
+import { type AgentCallNeeds, callAgent } from './call-agent.ts'
 
 /** Timeout for a node to measure the size of a service's data. */
 const MEASURE_MS_MAX = 60_000
 
-export interface ServiceMoverNeeds {
-  clock: Clock
-  random: Random
+export interface ServiceMoverNeeds extends AgentCallNeeds {
   log: Logger
-  calls: Caller
   state: DesiredState
   reconciler: Reconciler
 }
@@ -37,11 +32,9 @@ interface Place {
 /** Moves services to other nodes, with their data. */
 export class ServiceMover {
   readonly #needs: ServiceMoverNeeds
-  readonly #identity: NodeIdentity
 
-  constructor(needs: ServiceMoverNeeds, identity: NodeIdentity) {
+  constructor(needs: ServiceMoverNeeds) {
     this.#needs = needs
-    this.#identity = identity
   }
 
   /**
@@ -266,19 +259,7 @@ export class ServiceMover {
   }
 
   async #measure(service: string, nodeId: NodeId): Promise<DataSize> {
-    const context = contextOfNode(
-      this.#needs,
-      this.#identity,
-      'orchestrator',
-      MEASURE_MS_MAX,
-      new AbortController().signal,
-    )
-    const response = await this.#needs.calls.call(
-      'deploy_agent/measure_data',
-      { service_name: service },
-      context,
-      nodeId,
-    )
+    const response = await callAgent(this.#needs, nodeId, 'measure_data', { service_name: service }, MEASURE_MS_MAX)
     const sizes = response as { size_bytes: number; free_bytes: number; has_data: boolean }
     return { sizeBytes: sizes.size_bytes, freeBytes: sizes.free_bytes, hasData: sizes.has_data }
   }

@@ -225,7 +225,7 @@ export function createDeployCoordinator(
   needs: DeployCoordinatorNeeds,
   { identity, softwareVersion, versionsKept, isProjectImplicit }: DeployCoordinatorOptions,
 ): DeployCoordinator {
-  const { clock, random, store, signer, verifier, membership, calls, artifacts, isReserved, recovery, members } = needs
+  const { clock, random, store, verifier, membership, calls, artifacts, isReserved, recovery, members } = needs
   const log = needs.log.child('Orchestrator')
   const state = new DesiredState(store)
   const callers = new CallerLedger(store, clock)
@@ -254,44 +254,35 @@ export function createDeployCoordinator(
   const accessNeeds = { ...needs, log, state, records, callers, scopes, confinement, isPreview, onChange }
   const grants = new ProjectGrants(accessNeeds)
   const messagingNeeds = { state, records, reports: (): ReturnType<Reconciler['reports']> => reconciler.reports() }
-  const reconciler = new Reconciler(
-    {
-      clock,
-      random,
-      log,
-      membership,
-      calls,
-      signer,
-      verifier,
-      state,
-      recovery,
-      backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
-      freeDiskOf: needs.freeDiskOf,
-      backupTimes: (nodes): ReturnType<typeof backupTimes> => backupTimes(() => serviceBackups.backedUpData(), nodes),
-      replication: withBuckets(REPLICATION_PLANNER),
-      advice: {
-        bestCopy: (...question): string | undefined => serviceBackups.advice.bestCopy(...question),
-        remedy: (...question): string | undefined => serviceBackups.advice.remedy(...question),
-      },
-      databaseEvidence: (service): ReturnType<RolloutWatch['evidenceOf']> => rolloutWatch.evidenceOf(service),
-      scopes: () => scopes.forPlans(),
-      upcomingBundles: () => operationStore.upcomingBundles(),
-      statelessSites: () => statelessSites({ routed: hosts?.list() ?? [], artifacts }),
-      sites: (): ReturnType<typeof planSites> =>
-        planSites(
-          {
-            routed: hosts?.list() ?? [],
-            redirects: hosts?.redirects?.() ?? [],
-            running: operationStore.running(),
-            artifacts,
-            state,
-            reports: reconciler.reports(),
-          },
-          hostLayout,
-        ),
-    },
+  const reconciler = new Reconciler({
+    ...needs,
+    log,
     identity,
-  )
+    state,
+    backupNodes: (): Map<NodeId, string[]> => serviceBackups.byNode(),
+    backupTimes: (nodes): ReturnType<typeof backupTimes> => backupTimes(() => serviceBackups.backedUpData(), nodes),
+    replication: withBuckets(REPLICATION_PLANNER),
+    advice: {
+      bestCopy: (...question): string | undefined => serviceBackups.advice.bestCopy(...question),
+      remedy: (...question): string | undefined => serviceBackups.advice.remedy(...question),
+    },
+    databaseEvidence: (service): ReturnType<RolloutWatch['evidenceOf']> => rolloutWatch.evidenceOf(service),
+    scopes: () => scopes.forPlans(),
+    upcomingBundles: () => operationStore.upcomingBundles(),
+    statelessSites: () => statelessSites({ routed: hosts?.list() ?? [], artifacts }),
+    sites: (): ReturnType<typeof planSites> =>
+      planSites(
+        {
+          routed: hosts?.list() ?? [],
+          redirects: hosts?.redirects?.() ?? [],
+          running: operationStore.running(),
+          artifacts,
+          state,
+          reports: reconciler.reports(),
+        },
+        hostLayout,
+      ),
+  })
   const retained: RetainedBundles = new RetainedBundles(state, versionsKept, () => {
     const needed = [
       ...builtBundles(operationStore.running()),
@@ -306,13 +297,13 @@ export function createDeployCoordinator(
     const ofProjects = records.all().map(({ name }) => retained.ofRevisions(records.revisions(name)))
     return [{ needed, kept: [...needed, ...sources] }, ...ofProjects]
   })
-  const moverNeeds = { clock, random, log, calls, state, reconciler }
-  const mover = new ServiceMover(moverNeeds, identity)
+  const moverNeeds = { clock, random, log, calls, identity, state, reconciler }
+  const mover = new ServiceMover(moverNeeds)
   const lastBackupOf = (directory: string): string | undefined => lastOwnBackup(serviceBackups.record(directory))?.time
   const replace: ClusterUnusedDataNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
     runner.ended((await replacements.begin(() => [replacement], by)).id)
   const requireStableData = (service: string): void => imports.requireStableData(service)
-  const copies = new ClusterUnusedData({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData }, identity)
+  const copies = new ClusterUnusedData({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData })
   const originalOf = (project: string): string | undefined => previewStore.previews.get(project)?.project
   const limitStore = new LimitStore(store)
   const limitChecks = new LimitChecks({ state, records, reconciler, store: limitStore, originalOf, members })
@@ -343,7 +334,7 @@ export function createDeployCoordinator(
   const reviewPlan: ClusterCheck['withNote'] = async (previews, plans) =>
     withWaitingTasks(needs.tasks, await nodeCheck.withNote(previews, plans))
   const variableNeeds = { records, secrets: secretStore, originalOf }
-  const meter = new UsageMeter({ ...moverNeeds, identity, copies })
+  const meter = new UsageMeter({ ...moverNeeds, copies })
   const limits = new StoredLimits({ clock, log, meter, store: limitStore, checks: limitChecks })
   const orchestrator = new StoredOrchestrator({
     members,
@@ -369,7 +360,7 @@ export function createDeployCoordinator(
     retained,
     mover,
     copies,
-    checkEngines: engineCheck({ clock, random, calls }, identity),
+    checkEngines: engineCheck(moverNeeds),
     isReserved,
     backupWarnings: (service): string[] => serviceBackups.moveWarnings(service),
     isRestoredByDeploy: (service): boolean => serviceBackups.isRestoredByDeploy(service),
@@ -384,7 +375,6 @@ export function createDeployCoordinator(
   const serviceBackups = createClusterBackups({
     ...needs,
     ...moverNeeds,
-    identity,
     operations: operationStore,
     runner: (): OperationRunner => runner,
     secretValue,
@@ -394,7 +384,7 @@ export function createDeployCoordinator(
     assert(hosts, 'the hosts must be provided before an operation changes them')
     return hosts
   }
-  const visits = new SiteVisits({ ...moverNeeds, identity, router })
+  const visits = new SiteVisits({ ...moverNeeds, router })
   const shared = { visits, clock, log, state, reconciler, recovery, orchestrator, records, router }
   const deleted = new DeletedProjects(store)
   const hasBackups = (directory: string): boolean => serviceBackups.record(directory)?.backups[0] !== undefined
@@ -404,7 +394,7 @@ export function createDeployCoordinator(
     projectBackups({ ...shared, backups: serviceBackups }),
     reusedNames({ ...deletionNeeds, hasLimits: (project) => limits.has(project) }),
   ]
-  const databaseNeeds = { ...moverNeeds, membership, identity, artifacts, orchestrator, secrets: secretStore }
+  const databaseNeeds = { ...moverNeeds, membership, artifacts, orchestrator, secrets: secretStore }
   const upgrades = new ClusterUpgrades(
     {
       ...needs,
@@ -433,7 +423,7 @@ export function createDeployCoordinator(
     backups: serviceBackups,
     upgrades: upgrades.handlers,
     accounts: accountsStep(databaseNeeds),
-    build: buildStep({ ...moverNeeds, identity, artifacts, isPreview, secrets: secretStore }),
+    build: buildStep({ ...moverNeeds, artifacts, isPreview, secrets: secretStore }),
   })
   const databases = new ClusterDatabases({
     ...databaseNeeds,
@@ -472,7 +462,6 @@ export function createDeployCoordinator(
   const previews = new StoredPreviews({
     ...shared,
     ...moverNeeds,
-    identity,
     projects,
     runner,
     changes,
@@ -495,7 +484,6 @@ export function createDeployCoordinator(
   const deletions = new StoredDeletions({
     ...deletionNeeds,
     ...moverNeeds,
-    identity,
     projects,
     runner,
     copies,
@@ -534,10 +522,7 @@ export function createDeployCoordinator(
       previews.start()
       limits.start()
     },
-    recovery: new PlanRecovery(
-      { clock, random, log, calls, verifier, recovery, state, reconciler, artifacts, secrets: secretStore },
-      identity,
-    ),
+    recovery: new PlanRecovery({ ...moverNeeds, verifier, recovery, artifacts, secrets: secretStore }),
     secrets: new ManagedSecrets({
       store: secretStore,
       orchestrator,

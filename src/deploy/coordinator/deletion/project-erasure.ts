@@ -1,4 +1,4 @@
-import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
 import { DeployError, messageOf } from '../../../base/errors.ts'
 import { DATA_CHANGE_MS_MAX } from '../../../data/contract/time-limits.ts'
@@ -14,9 +14,9 @@ import type { ProjectStore } from '../projects/project-store.ts'
 import { withdrawGrants } from '../scopes/project-grants.ts'
 import type { ServiceMoverNeeds } from '../service-mover.ts'
 import { ownDirectories, ownSecrets, ownServices } from './project-property.ts'
+import { callAgent } from '../call-agent.ts'
 
 export interface ProjectErasureNeeds extends ServiceMoverNeeds {
-  identity: NodeIdentity
   projects: Pick<Projects, 'remove'>
   runner: Pick<OperationRunner, 'ended'>
   records: ProjectStore
@@ -92,13 +92,11 @@ export class ProjectErasure {
   }
 
   async #eraseOn(node: PlanNode, signal: AbortSignal): Promise<string[]> {
-    const { calls, identity } = this.#needs
     const { nodeId } = node
     if (!isOnline(node)) return [offlineText(nodeId)]
     const params = { project: this.#project, directories: this.#directories() }
-    const context = contextOfNode(this.#needs, identity, 'orchestrator', DATA_CHANGE_MS_MAX, signal)
     try {
-      await calls.call('deploy_agent/erase_project', params, context, nodeId)
+      await callAgent(this.#needs, nodeId, 'erase_project', params, DATA_CHANGE_MS_MAX, signal)
       await this.#eraseTasksOn(nodeId, signal)
     } catch (error) {
       return [`${nodeId}: ${messageOf(error)}`]

@@ -1,7 +1,5 @@
-import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
-import type { Random } from '../../../base/random.ts'
-import { type Clock, MINUTE_MS } from '../../../base/time.ts'
-import { type Caller, contextOfNode } from '../../../service/index.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
+import { MINUTE_MS } from '../../../base/time.ts'
 import { INSTANCE_USAGE } from '../../contract/limit-schemas.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { instancesOf, type MeanUse, type MeasuredInstance, memoryOf } from '../../plan/project-use.ts'
@@ -9,17 +7,14 @@ import { runningStandbys } from '../../plan/service-plan.ts'
 import type { ClusterUnusedData } from '../cluster-unused-data.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { Reconciler } from '../reconciler.ts'
+import { type AgentCallNeeds, callAgent } from '../call-agent.ts'
 
 const MB = 1_048_576
 const CALL_TIMEOUT_MS = 4_000
 /** CPU use is averaged over about this long, because every start is a spike. */
 const CPU_WINDOW_MS = MINUTE_MS
 
-export interface UsageMeterNeeds {
-  clock: Clock
-  random: Random
-  calls: Caller
-  identity: NodeIdentity
+export interface UsageMeterNeeds extends AgentCallNeeds {
   state: DesiredState
   reconciler: Pick<Reconciler, 'planNodes'>
   copies: Pick<ClusterUnusedData, 'listAll'>
@@ -127,8 +122,6 @@ export class UsageMeter {
   }
 
   #call(nodeId: NodeId, method: string, params: object): Promise<unknown> {
-    const { calls, identity } = this.#needs
-    const context = contextOfNode(this.#needs, identity, 'orchestrator', CALL_TIMEOUT_MS, this.#stopped.signal)
-    return calls.call(`deploy_agent/${method}`, params, context, nodeId)
+    return callAgent(this.#needs, nodeId, method, params, CALL_TIMEOUT_MS, this.#stopped.signal)
   }
 }

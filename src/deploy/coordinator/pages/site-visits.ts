@@ -1,7 +1,6 @@
-import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logging/log.ts'
-import type { Random } from '../../../base/random.ts'
 import { isUsable, type PageState, type PageStates } from '../../../base/services/page-state.ts'
 import {
   type CheckedPage,
@@ -13,8 +12,7 @@ import {
   ROLLBACK_VISIT_MS,
   type VisitRequest,
 } from '../../../base/services/pages.ts'
-import { type Clock, delay } from '../../../base/time.ts'
-import { type Caller, contextOfNode } from '../../../service/index.ts'
+import { delay } from '../../../base/time.ts'
 import type { HostRouter, ListedHost } from '../../contract/host-steps.ts'
 import { RECHECK_RESULT, VISIT_RESULT } from '../../contract/page-schemas.ts'
 import type { AssignmentReport } from '../../model.ts'
@@ -23,6 +21,7 @@ import { healthyCount } from '../../plan/instance-health.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { Reconciler } from '../reconciler.ts'
 import { SiteHosts } from './site-hosts.ts'
+import { type AgentCallNeeds, callAgent } from '../call-agent.ts'
 
 /** A page that takes longer before a change counts as broken, so it does not hold up its fix. */
 const FIRST_VISIT_MS = 5_000
@@ -30,12 +29,8 @@ const FIRST_VISIT_MS = 5_000
 const MOVE_VISIT_MS = 8_000
 const RECHECK = { msMax: 12_000, pollMs: 20 }
 
-export interface SiteVisitsNeeds {
-  clock: Clock
-  random: Random
+export interface SiteVisitsNeeds extends AgentCallNeeds {
   log: Logger
-  calls: Caller
-  identity: NodeIdentity
   state: Pick<DesiredState, 'plan' | 'deployment'>
   reconciler: Pick<Reconciler, 'reports'>
   router: () => Pick<HostRouter, 'list' | 'redirects'>
@@ -153,12 +148,10 @@ export class SiteVisits {
   }
 
   async #call(nodeId: NodeId, method: string, params: object, timeoutMs: number): Promise<unknown> {
-    const { calls, identity, log } = this.#needs
-    const context = contextOfNode(this.#needs, identity, 'orchestrator', timeoutMs, new AbortController().signal)
     try {
-      return await calls.call(`deploy_agent/${method}`, { ...params }, context, nodeId)
+      return await callAgent(this.#needs, nodeId, method, params, timeoutMs)
     } catch (error) {
-      log.warning('A node did not check the pages of a service', { nodeId, reason: messageOf(error) })
+      this.#needs.log.warning('A node did not check the pages of a service', { nodeId, reason: messageOf(error) })
       return undefined
     }
   }

@@ -1,4 +1,4 @@
-export { createDeployAgent, type DeployAgent } from './agent/deploy-agent.ts'
+export { DeployAgent } from './agent/deploy-agent.ts'
 export type { AgentFeatures } from './agent/agent-features.ts'
 export { type ArtifactExchange, createArtifactExchange } from './agent/artifact-exchange.ts'
 export type { AgentArtifacts, UnpackedArtifact } from './agent/deployment-spec.ts'

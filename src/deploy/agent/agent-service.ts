@@ -14,7 +14,7 @@ import {
 } from '../../service/index.ts'
 import { UNUSED_DATA_ID, UNUSED_DIRECTORY } from '../../data/contract/unused-data.ts'
 import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX } from '../../data/contract/time-limits.ts'
-import type { MoveItem, DataSize } from '../../data/index.ts'
+import type { ServiceData } from '../../data/index.ts'
 import { SERVICE_NAME } from '../contract/deployment-schemas.ts'
 import { INSTANCE_USAGE } from '../contract/limit-schemas.ts'
 import type { PlanReport } from '../model.ts'
@@ -23,21 +23,22 @@ import {
   COMMAND_INPUT,
   COMMAND_INPUT_ACK,
   COMMAND_EVENT,
-  type CommandInput,
-  type CommandInputAck,
   type CommandEvent,
   type DataDirection,
   SERVICE_COMMAND,
   type ServiceCommand,
 } from '../contract/service-command.ts'
 import { CONTROL_TIMEOUT_MS } from '../node-control.ts'
-import type { DataRequest } from './data-moves.ts'
-import type { RejectedPlans } from './current-plan.ts'
+import type { DataMoves } from './data-moves.ts'
+import type { CurrentPlan } from './current-plan.ts'
 import type { NodeUnusedData } from './node-unused-data.ts'
 import { DUMP_OPTIONS } from '../../databases/contract/database-schemas.ts'
 import type { TransferOptions } from './data-transfers.ts'
 import { RECHECK_RESULT, VISIT_MS_MAX, VISIT_REQUEST, VISIT_RESULT } from '../contract/page-schemas.ts'
 import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
+import type { DataUsers } from './data-users.ts'
+import type { NodeLeases } from './node-leases.ts'
+import type { RunningCommands } from './running-command.ts'
 
 /** Maximum number of concurrent user commands per node. */
 const COMMANDS_MAX = 8
@@ -48,21 +49,20 @@ export type ControlAction = 'start' | 'stop' | 'restart'
 
 export interface AgentServiceNeeds {
   membership: Membership
+  data: ServiceData
+  engine?: { problem(): Promise<string | undefined> } | undefined
+  plan: CurrentPlan
+  users: DataUsers
+  moves: DataMoves
+  leases: NodeLeases
+  running: RunningCommands
   load(): Promise<void>
   featureMethods: ServiceDefinition['methods']
   removeBuildCaches?: ((project: string) => Promise<void>) | undefined
   take(signed: SignedPlan): Promise<{ revision: number }>
-  /** Returns the current plan with its signature. */
-  signedPlan(): SignedPlan | undefined
   control(service: string, action: ControlAction, by: string): Promise<void>
-  measure(service: string): Promise<DataSize>
   host: Pick<ServiceHost, 'measure' | 'reclaimMemory' | 'visitPages' | 'recheckPages'>
   copies: Pick<NodeUnusedData, 'list' | 'restore' | 'delete' | 'erase'>
-  engineProblem(): Promise<string | undefined>
-  /** Streams a service's data to the node that the service is moving to. */
-  send(request: DataRequest, signal: AbortSignal): AsyncIterable<MoveItem>
-  /** Streams a first pass of that data, while the service runs. */
-  sendAhead(request: Pick<DataRequest, 'directory' | 'to'>): AsyncIterable<MoveItem>
   run(service: string, command: ServiceCommand, signal: AbortSignal): AsyncIterable<CommandEvent>
   /** Exports or imports a service's data, as a command whose output or input is the archive. */
   transfer(
@@ -71,16 +71,13 @@ export interface AgentServiceNeeds {
     signal: AbortSignal,
     options: TransferOptions,
   ): AsyncIterable<CommandEvent>
-  /** Sends input or a signal to a running command. */
-  giveInput(input: CommandInput): Promise<CommandInputAck>
-  /** @returns whether this node renews the lease as one of its witnesses */
-  renewLease(id: string, holder: NodeId): boolean
   report(): PlanReport
-  rejected(): RejectedPlans
   isCoordinator(nodeId: NodeId): boolean
 }
 
 const NAMED = z.strictObject({ service_name: z.string().refine(isServiceName) })
+/** Other nodes may call such a method too. Its handler then checks which of their services is calling. */
+const FOR_ADMINS = { public: true, requiredRole: 'admin' } as const
 
 /**
  * Creates the built-in service `deploy_agent`. Coordinators call it to send this node its plan, and users call it to control individual
@@ -90,8 +87,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
   const transferMethod = (direction: DataDirection) =>
     method({
       description: `Stops a service, ${direction}s its data as a tar archive and starts it again, or ${direction}s a database's dump`,
-      public: true,
-      requiredRole: 'admin',
+      ...FOR_ADMINS,
       stream: true,
       timeoutMs: COMMAND_IDLE_MS_MAX,
       concurrency: COMMANDS_MAX,
@@ -107,8 +103,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
   const copyMethod = (action: 'restore' | 'delete') =>
     method({
       description: `${action === 'restore' ? 'Restores' : 'Deletes'} an unused data directory of a service; called by the leader`,
-      public: true,
-      requiredRole: 'admin',
+      ...FOR_ADMINS,
       timeoutMs: DATA_CHANGE_MS_MAX,
       params: z.strictObject({ ...NAMED.shape, id: UNUSED_DATA_ID, is_pinned: z.boolean() }),
       result: z.object({}),
@@ -126,8 +121,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
     methods: {
       take_plan: method({
         description: 'Accepts a new plan for this node; called by coordinators',
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         params: z.strictObject({ plan: z.string(), signature: z.string(), chain: z.string() }),
         result: z.object({ revision: z.number() }),
         handler(signed, { caller }) {
@@ -137,32 +131,29 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       }),
       renew_lease: method({
         description: "Renews a singleton's lease, if this node is one of its witnesses; called by the lease's holder",
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         params: z.strictObject({ id: z.string().max(64) }),
         result: z.object({ is_renewed: z.boolean() }),
         handler({ id }, { caller }) {
           requireService(caller, 'deploy_agent/renew_lease', 'deploy_agent')
-          return { is_renewed: needs.renewLease(id, caller.nodeId) }
+          return { is_renewed: needs.leases.grant(id, caller.nodeId) }
         },
       }),
       measure_data: method({
         description: "Returns the size of a service's data and the free disk space; called by coordinators",
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         timeoutMs: CONTROL_TIMEOUT_MS,
         params: NAMED,
         result: z.object({ size_bytes: z.number(), free_bytes: z.number(), has_data: z.boolean() }),
         async handler({ service_name: service }, { caller }) {
           requireService(caller, 'deploy_agent/measure_data', 'orchestrator', 'coordinator')
-          const { sizeBytes, freeBytes, hasData } = await needs.measure(service)
+          const { sizeBytes, freeBytes, hasData } = await needs.data.measure(service)
           return { size_bytes: sizeBytes, free_bytes: freeBytes, has_data: hasData }
         },
       }),
       measure_instances: method({
         description: 'Returns the memory and CPU that the instances of some services use; called by coordinators',
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         timeoutMs: CONTROL_TIMEOUT_MS,
         params: z.strictObject({ services: z.array(NAMED.shape.service_name).max(CLUSTER_LIMITS.services.max) }),
         result: INSTANCE_USAGE,
@@ -177,8 +168,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       }),
       reclaim_memory: method({
         description: 'Restarts an instance whose project is over its memory limit; called by the leader',
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         timeoutMs: CONTROL_TIMEOUT_MS,
         params: z.strictObject({ id: z.string().max(128), reason: z.string().max(500) }),
         result: z.object({}),
@@ -190,8 +180,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       }),
       list_copies: method({
         description: 'Lists the service data on this node that is not in use; called by coordinators',
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         timeoutMs: DATA_LIST_MS_MAX,
         params: NAMED.partial().extend({ pinned: z.array(z.string()) }),
         result: z.object({ copies: z.array(UNUSED_DIRECTORY) }),
@@ -204,8 +193,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       delete_copy: copyMethod('delete'),
       erase_project: method({
         description: 'Deletes the data and the build caches of a deleted project or preview; called by the leader',
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         timeoutMs: DATA_CHANGE_MS_MAX,
         params: z.strictObject({ project: SERVICE_NAME, directories: z.array(SERVICE_NAME) }),
         result: z.object({}),
@@ -218,19 +206,17 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       }),
       check_engine: method({
         description: "Returns why this node's container engine does not respond, if it has one; called by coordinators",
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         params: z.strictObject({}),
         result: z.object({ problem: z.string().nullable() }),
         async handler(_params, { caller }) {
           requireService(caller, 'deploy_agent/check_engine', 'orchestrator', 'coordinator')
-          return { problem: (await needs.engineProblem()) ?? null }
+          return { problem: (await needs.engine?.problem()) ?? null }
         },
       }),
       visit_pages: method({
         description: 'Visits pages of a service that runs on this node; called by the leader',
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         timeoutMs: VISIT_MS_MAX,
         params: VISIT_REQUEST,
         result: VISIT_RESULT,
@@ -241,8 +227,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       }),
       recheck_pages: method({
         description: "Discards the results of a service's page check, and repeats it; called by the leader",
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         params: NAMED,
         result: RECHECK_RESULT,
         handler({ service_name: service }, { caller }) {
@@ -254,21 +239,19 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       read_ahead: method({
         description:
           'Streams a first pass of the data of a service that is being moved and still runs; called by the target node',
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         stream: true,
         timeoutMs: CONTROL_TIMEOUT_MS,
         params: NAMED,
         handler({ service_name: directory }, { caller }) {
           requireService(caller, 'deploy_agent/read_ahead', 'deploy_agent')
-          return needs.sendAhead({ directory, to: caller.nodeId })
+          return needs.moves.sendAhead(needs.users.of(directory)[0], { directory, to: caller.nodeId })
         },
       }),
       read_files: method({
         description:
           'Streams the data of a service that is being moved, starting at a given position; called by the target node',
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         stream: true,
         timeoutMs: CONTROL_TIMEOUT_MS,
         params: z.strictObject({
@@ -279,22 +262,21 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         }),
         handler({ service_name: directory, ...request }, { caller, signal }) {
           requireService(caller, 'deploy_agent/read_files', 'deploy_agent')
-          return needs.send({ ...request, directory, to: caller.nodeId }, signal)
+          return needs.moves.send(needs.users.of(directory)[0], { ...request, directory, to: caller.nodeId }, signal)
         },
       }),
       export_data: transferMethod('export'),
       import_data: transferMethod('import'),
       get_plan: method({
         description: "Returns this node's current signed plan; called by a coordinator that has lost its state",
-        public: true,
-        requiredRole: 'admin',
+        ...FOR_ADMINS,
         params: z.strictObject({}),
         result: z.object({
           signed: z.object({ plan: z.string(), signature: z.string(), chain: z.string() }).nullable(),
         }),
         handler(_params, { caller }) {
           requireService(caller, 'deploy_agent/get_plan', 'orchestrator', 'coordinator')
-          return { signed: needs.signedPlan() ?? null }
+          return { signed: needs.plan.signed ?? null }
         },
       }),
       get_agent_status: method({
@@ -302,7 +284,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         public: true,
         requiredRole: 'viewer',
         params: z.strictObject({}),
-        handler: () => ({ report: needs.report(), rejected_plans: needs.rejected() }),
+        handler: () => ({ report: needs.report(), rejected_plans: { ...needs.plan.rejected } }),
       }),
       run_command: method({
         description:
@@ -334,7 +316,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
           if (call.caller.kind === 'person' && call.caller.role === 'viewer') {
             throw new RpcError('P2P_RPC_ACCESS_DENIED', `${by} may not call ${name}: it requires the operator role`)
           }
-          return needs.giveInput(input)
+          return needs.running.give(input)
         },
       }),
       control_service: method({

@@ -7,6 +7,10 @@ import type { DataMove } from '../contract/deployment.ts'
 import type { DataPosition, MoveItem, OnProgress, ServiceData } from '../../data/index.ts'
 import type { Assignment, MoveProgress } from '../model.ts'
 import type { AgentState } from './agent-state.ts'
+import type { AgentClient } from './agent-client.ts'
+import type { CurrentPlan } from './current-plan.ts'
+import type { ServiceHost } from '../../runtime/index.ts'
+import { isRunning } from '../plan/instance-health.ts'
 
 /** Minimum interval between progress reports. */
 const PROGRESS_INTERVAL_MS = 1_000
@@ -37,17 +41,9 @@ export interface DataMovesNeeds {
   data: ServiceData
   state: Pick<AgentState, 'arrived' | 'saveArrived'>
   nodeId: NodeId
-  assignment(service: string): Assignment | undefined
-  /** Reads a data directory from the source node. */
-  read(
-    directory: string,
-    move: DataMove,
-    request: DataPosition & { ahead: string[] },
-    signal: AbortSignal,
-  ): Promise<AsyncIterable<unknown>>
-  /** Reads the first pass of a data directory from the source node. */
-  readAhead(directory: string, move: DataMove, signal: AbortSignal): Promise<AsyncIterable<unknown>>
-  isRunning(service: string): boolean
+  plan: Pick<CurrentPlan, 'assignment'>
+  client: Pick<AgentClient, 'readData' | 'readAhead'>
+  host: Pick<ServiceHost, 'states'>
   /** Whether a `p2p exec` command is running for the service on this node. */
   hasCommands(service: string): boolean
   /** Called before a running service stops for its move. */
@@ -106,7 +102,7 @@ export class DataMoves {
   /** Lists the services of a move. They may use each other's data directories, so each step waits for all of them. */
   #members(service: string, { id, state, group = [service] }: DataMove): readonly string[] {
     if (state === 'copying') return group
-    return group.filter((member) => member === service || this.#needs.assignment(member)?.move?.id === id)
+    return group.filter((member) => member === service || this.#needs.plan.assignment(member)?.move?.id === id)
   }
 
   #wakeOthers(service: string, move: DataMove): void {
@@ -199,7 +195,8 @@ export class DataMoves {
     { directory, to }: Pick<DataRequest, 'directory' | 'to'>,
   ): AsyncIterable<MoveItem> {
     const { service, move } = this.#requireLeaving(assignment, to)
-    if (!this.#members(service, move).some((member) => this.#needs.isRunning(member)))
+    const members = this.#members(service, move)
+    if (!this.#needs.host.states().some((state) => members.includes(state.name) && isRunning(state)))
       throw new DeployError('P2P_DEPLOY_INVALID', 'The service is not running')
     return withKeepalives(this.#needs.clock, this.#needs.data.live.sendAhead(directory, move.id))
   }
@@ -279,7 +276,8 @@ export class DataMoves {
     }
     for (const part of missing) {
       const { directory, sizeBytes } = part
-      const open = (position: DataPosition) => this.#needs.read(directory, move, { ...position, ahead }, signal)
+      const open = (position: DataPosition) =>
+        this.#needs.client.readData(directory, move.from, { ...position, ahead }, signal)
       await data.receive(
         directory,
         { ...move, sizeBytes },
@@ -311,7 +309,7 @@ export class DataMoves {
       await data.receiveAhead(
         directory,
         { ...move, sizeBytes },
-        () => this.#needs.readAhead(directory, move, signal),
+        () => this.#needs.client.readAhead(directory, move.from, signal),
         onProgress,
       )
       return true

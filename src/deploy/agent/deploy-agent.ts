@@ -12,7 +12,6 @@ import type { ServiceDefinition } from '../../service/index.ts'
 import type { ServiceData } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { type Assignment, deploymentsIn, type NodePlan, type PlanReport } from '../model.ts'
-import { isRunning } from '../plan/instance-health.ts'
 import { AgentClient, type AgentClientNeeds } from './agent-client.ts'
 import type {
   AgentBuckets,
@@ -74,30 +73,13 @@ export interface DeployAgentOptions {
   softwareVersion: string
 }
 
-/** Runs on every node and applies the deployments assigned to it. */
-export interface DeployAgent extends Component, Pick<AgentReplicas, 'routesOf' | 'handOver'> {
-  /** The built-in service through which coordinators and users reach the agent. Register it before the services start. */
-  readonly service: ServiceDefinition
-  /** Returns the current plan, or undefined if none has arrived yet. */
-  plan(): NodePlan | undefined
-  /** Whether the current plan names the artifact, and the certificate that signed the plan is still valid. */
-  vouchesFor(digest: ArtifactDigest): boolean
-  /** Returns a service as the current plan has it. @throws {DeployError} P2P_DEPLOY_BUSY if the plan lacks it */
-  specOf(service: string, signal: AbortSignal): Promise<ServiceSpec>
-  report(): PlanReport
-  rejected(): RejectedPlans
-}
-
 /**
  * Keeps this node in the state that its plan describes. Works without a coordinator, because the plan and its secrets are stored in the node's
  * vault and the artifacts on its disk. Every change is reported to the leader.
  */
-export function createDeployAgent(needs: DeployAgentNeeds, options: DeployAgentOptions): DeployAgent {
-  return new VaultDeployAgent(needs, options)
-}
-
-class VaultDeployAgent implements DeployAgent {
+export class DeployAgent implements Component {
   readonly name = 'deploy-agent'
+  /** The built-in service through which coordinators and users reach the agent. Register it before the services start. */
   readonly service: ServiceDefinition
   readonly #needs: DeployAgentNeeds
   readonly #identity: NodeIdentity
@@ -135,7 +117,15 @@ class VaultDeployAgent implements DeployAgent {
     this.#identity = identity
     this.#log = needs.log.child('DeployAgent')
     this.#state = new AgentState(needs.store)
-    const shared = { ...needs, log: this.#log, identity, nodeId: identity.nodeId, state: this.#state }
+    const shared = {
+      ...needs,
+      identity,
+      nodeId: identity.nodeId,
+      log: this.#log,
+      state: this.#state,
+      onChange: () => this.#reports.request(),
+      wake: (service: string) => this.#reconcilers.get(service)?.retryNow(),
+    }
     const client = new AgentClient(shared)
     this.#plan = new CurrentPlan({ ...shared, onChange: () => this.#applyPlan() })
     this.#reports = new StatusReporter({ ...shared, client, report: () => this.report() })
@@ -145,12 +135,7 @@ class VaultDeployAgent implements DeployAgent {
       fromSource: needs.features.fromSource,
       secretsOf: (deployment, signal) => loadSecrets(this.#state, client, deployment, signal),
     }
-    const forCopies = {
-      ...shared,
-      plan: this.#plan,
-      onChange: () => this.#reports.request(),
-      wake: (service: string) => this.#reconcilers.get(service)?.retryNow(),
-    }
+    const forCopies = { ...shared, plan: this.#plan }
     this.#replicas = needs.features.createReplicas(forCopies)
     this.#buckets = needs.features.createBuckets(forCopies)
     shared.data = this.#replicas.watchedData()
@@ -164,13 +149,9 @@ class VaultDeployAgent implements DeployAgent {
     this.#moves = new DataMoves({
       ...shared,
       pause: (service) => this.#pauses.add(this.#plan.assignment(service)?.deployment.job ? [] : [service]),
-      assignment: (service) => this.#plan.assignment(service),
-      read: (service, move, position, signal) => client.readData(service, move.from, position, signal),
-      readAhead: (service, move, signal) => client.readAhead(service, move.from, signal),
-      isRunning: (service) => needs.host.states().some((state) => state.name === service && isRunning(state)),
+      plan: this.#plan,
+      client,
       hasCommands: (service) => this.#commands.count(service) !== undefined,
-      onChange: () => this.#reports.request(),
-      wake: (service) => this.#reconcilers.get(service)?.retryNow(),
     })
     this.#commands = new ServiceCommands({
       ...shared,
@@ -178,7 +159,6 @@ class VaultDeployAgent implements DeployAgent {
       moves: this.#moves,
       users,
       reconcilers: this.#reconcilers,
-      onChange: () => this.#reports.request(),
     })
     this.#tasks = needs.features.createTasks({ ...shared, ...this.#dataAccess(users) })
     this.#transfers = new DataTransfers({
@@ -188,18 +168,16 @@ class VaultDeployAgent implements DeployAgent {
       users,
       requireIdle: (...names) => this.#commands.requireIdle(...names),
     })
+    const exclusively = (service: string, work: () => Promise<void>) => this.#commands.changeCopies(service, work)
     this.#copies = new NodeUnusedData({
       ...shared,
       users,
+      exclusively,
       expiresMs: (copy) => this.#replicas.expiresMs(copy),
-      exclusively: (service, work) => this.#commands.changeCopies(service, work),
-      onChange: () => this.#reports.request(),
     })
     this.#leases = new NodeLeases({
       ...shared,
-      uptimeMs: () => needs.uptimeMs(),
-      recoveryNumber: () => needs.recoveryNumber(),
-      renew: (lease, witness) => client.renewLease(lease, witness),
+      client,
       isInUse: (service) => this.#reconcilers.get(service)?.usesLease ?? false,
       onHeldChange: (service) => this.#reconcilers.get(service)?.leaseChanged(),
       onChange: () => {
@@ -209,36 +187,30 @@ class VaultDeployAgent implements DeployAgent {
     const running = new RunningCommands(needs.clock)
     const host = { runCommand: (service: string, command: HostCommand) => this.#commands.run(service, command) }
     const { writes, membership } = needs
-    const exclusively = (service: string, work: () => Promise<void>) => this.#commands.changeCopies(service, work)
     this.service = createAgentService(
       {
-        membership: needs.membership,
+        ...needs,
+        running,
+        users,
+        plan: this.#plan,
+        moves: this.#moves,
+        leases: this.#leases,
         load: () => this.#load(),
         featureMethods: {
           ...this.#tasks.methods,
           ...(writes && writtenDataMethods({ writes, membership, client, users, exclusively })),
         },
-        removeBuildCaches: needs.removeBuildCaches,
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
-        signedPlan: () => this.#plan.signed,
         control: (service, action, by) =>
           controlService(shared, this.#reconcilers.get(service), { service, action, by }),
-        measure: (service) => needs.data.measure(service),
-        host: needs.host,
         copies: this.#copies,
-        engineProblem: async () => needs.engine?.problem(),
-        send: (request, signal) => this.#moves.send(users.of(request.directory)[0], request, signal),
-        sendAhead: (request) => this.#moves.sendAhead(users.of(request.directory)[0], request),
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
         transfer: (service, direction, signal, options) => {
           const runCommand = (_service: string, command: HostCommand) =>
             this.#commands.transfer(service, () => this.#transfers.run(service, direction, command, options))
           return commandOutput({ ...needs, host: { runCommand }, running }, service, transferCommand(direction), signal)
         },
-        giveInput: (input) => running.give(input),
-        renewLease: (id, holder) => this.#leases.grant(id, holder),
         report: () => this.report(),
-        rejected: () => this.rejected(),
         isCoordinator: (nodeId) => needs.membership.get(nodeId)?.record.role === 'coordinator',
       },
       { softwareVersion },
@@ -276,14 +248,17 @@ class VaultDeployAgent implements DeployAgent {
     await this.#collecting
   }
 
+  /** Returns the current plan, or undefined if none has arrived yet. */
   plan(): NodePlan | undefined {
     return this.#plan.value
   }
 
+  /** Whether the current plan names the artifact, and the certificate that signed the plan is still valid. */
   vouchesFor(digest: ArtifactDigest): boolean {
     return this.#plan.vouchesFor(digest)
   }
 
+  /** Returns a service as the current plan has it. @throws {DeployError} P2P_DEPLOY_BUSY if the plan lacks it */
   async specOf(service: string, signal: AbortSignal): Promise<ServiceSpec> {
     return (await this.#planned(service, signal)).spec
   }

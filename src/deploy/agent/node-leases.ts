@@ -4,6 +4,7 @@ import type { ServiceExitFields } from '../../runtime/index.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { Lease, LeaseReport, PlanReport } from '../model.ts'
 import { HeldLease, LEASE_MS } from './held-lease.ts'
+import type { AgentClient } from './agent-client.ts'
 
 const TICK_MS = 250
 /** How long a new lease is requested on every tick. Its witnesses may receive their plans slightly later than its holder. */
@@ -13,10 +14,9 @@ export interface NodeLeasesNeeds {
   clock: Clock
   log: Logger
   nodeId: NodeId
+  client: Pick<AgentClient, 'renewLease'>
   uptimeMs(): number
   recoveryNumber(): number
-  /** Asks a witness to renew a lease. @returns whether it did */
-  renew(lease: Lease, witness: NodeId): Promise<boolean>
   /** Whether a process that depends on the service's lease may be running. */
   isInUse(service: string): boolean
   /** Called when this node gains or loses the right to run a service. */
@@ -123,7 +123,7 @@ export class NodeLeases {
     this.#requests.set(lease.id, { ...requested, lastMs: nowMs })
     const requestedMs = this.#needs.uptimeMs()
     for (const witness of lease.witnesses) {
-      void this.#needs.renew(lease, witness).then((isRenewed) => {
+      void this.#needs.client.renewLease(lease, witness).then((isRenewed) => {
         if (!isRenewed || !this.#startup) return
         held.renewed(lease, witness, requestedMs)
         this.#notify()

@@ -18,13 +18,7 @@ import {
   imageFailure,
   layersOf,
 } from '../../bundles/index.ts'
-import {
-  createArtifactExchange,
-  createDeployAgent,
-  type DeployAgent,
-  deploymentsIn,
-  type NodeVerifier,
-} from '../../deploy/index.ts'
+import { createArtifactExchange, DeployAgent, deploymentsIn, type NodeVerifier } from '../../deploy/index.ts'
 import { createUpgradeAgent } from '../../upgrades/agent/upgrade-agent.ts'
 import { EngineBuilds } from '../../builds/agent/engine/engine-builds.ts'
 import { NodeBuilds } from '../../builds/agent/node-builds.ts'
@@ -225,7 +219,7 @@ export async function createDeployments(
   })
   const loading = new Set<ArtifactDigest>()
   const fromSource = development && inSourceFolder.bind(undefined, development)
-  const agent = createDeployAgent(
+  const agent = new DeployAgent(
     {
       ...common,
       features: agentFeatures({ stateDirectory, buildMethods: builds.methods, enforceRoutes, useAddress, fromSource }),

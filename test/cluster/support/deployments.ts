@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { Recovery } from '../../../src/base/cluster/recovery.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../src/node/coordinator/deploy-coordinator.ts'
-import { createDeployAgent, type DeployAgent } from '../../../src/deploy/index.ts'
+import { DeployAgent } from '../../../src/deploy/index.ts'
 import { agentFeatures } from '../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../src/data/index.ts'
 import type { Gossip } from '../../../src/network/index.ts'
@@ -68,7 +68,7 @@ export class Deployments {
 
   async startAgent(place: DeployPlace): Promise<void> {
     const host = new StubHost()
-    const agent = createDeployAgent(
+    const agent = new DeployAgent(
       {
         ...this.#common(place),
         host,
@@ -84,7 +84,7 @@ export class Deployments {
     )
     await agent.service.initialize?.({} as never)
     this.#agents.set(place.machine.name, { agent, host })
-    await agent.start(place.machine.power.signal)
+    await agent.start()
   }
 
   stop(machine: Machine): void {

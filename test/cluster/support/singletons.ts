@@ -4,7 +4,7 @@ import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import type { DeployRequest } from '../../../src/deploy/contract/deployment.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../src/node/coordinator/deploy-coordinator.ts'
-import { createDeployAgent } from '../../../src/deploy/index.ts'
+import { DeployAgent } from '../../../src/deploy/index.ts'
 import { agentFeatures } from '../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../src/data/index.ts'
 import { systemFiles } from '../../../src/platform/index.ts'
@@ -176,7 +176,7 @@ export class SingletonCluster {
     artifacts.kind = 'exec'
     for (const version of VERSIONS) artifacts.manifests.set(version, this.#manifest)
     machine.runner = new SlowRunner(clock)
-    const agent = createDeployAgent(
+    const agent = new DeployAgent(
       {
         ...common,
         host: machine.runner,
@@ -213,7 +213,7 @@ export class SingletonCluster {
     this.coordinator = coordinator ?? this.coordinator
     await coordinator?.start(signal)
     coordinator?.startOperations(NO_HOSTS)
-    await agent.start(signal)
+    await agent.start()
   }
 
   /** Carries calls over the simulated links. A request and its response are each delayed, and each can be lost. */

@@ -1,6 +1,6 @@
 import { type Logger, silentLogger } from '../../../../src/base/logging/log.ts'
 import type { NodeIdentity, Principal } from '../../../../src/base/cluster/identity.ts'
-import { createDeployAgent, type DeployAgent, type NodePlan, type PlanReport } from '../../../../src/deploy/index.ts'
+import { DeployAgent, type NodePlan, type PlanReport } from '../../../../src/deploy/index.ts'
 import { agentFeatures } from '../../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
@@ -51,7 +51,7 @@ export class TestNode {
   async start(): Promise<this> {
     this.vault = await openVault({ needs: { ...this.world.needs, clock: this.clock } })
     this.host = new StubHost(this.#stopped)
-    this.agent = createDeployAgent(
+    this.agent = new DeployAgent(
       {
         clock: this.clock,
         random: this.world.random,
@@ -71,7 +71,7 @@ export class TestNode {
       { identity: WORKER, softwareVersion: '3.0.0' },
     )
     await this.agent.service.initialize?.({} as never)
-    await this.agent.start(new AbortController().signal)
+    await this.agent.start()
     await this.settled()
     return this
   }

@@ -11,7 +11,7 @@ import type { ServiceKind } from '../../../../src/base/services/service-name.ts'
 import type { HostRouter, RoutedHost } from '../../../../src/deploy/contract/host-steps.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../../src/node/coordinator/deploy-coordinator.ts'
 import type { OrchestratorArtifacts } from '../../../../src/deploy/coordinator/index.ts'
-import { createDeployAgent, type DeployAgent } from '../../../../src/deploy/index.ts'
+import { DeployAgent } from '../../../../src/deploy/index.ts'
 import { agentFeatures } from '../../../../src/node/services/agent-features.ts'
 import { createServiceData } from '../../../../src/data/index.ts'
 import type { Orchestrator } from '../../../../src/deploy/contract/orchestrator.ts'
@@ -204,7 +204,7 @@ export class Cluster {
       if (managedBucket) return { managedBucket }
       return managedDatabase ? { managedDatabase } : {}
     }
-    worker.agent = createDeployAgent(
+    worker.agent = new DeployAgent(
       {
         clock: this.clock,
         random: parts.world.random,
@@ -232,7 +232,7 @@ export class Cluster {
       { identity, softwareVersion: '3.0.0' },
     )
     await worker.agent.service.initialize?.({} as never)
-    await worker.agent.start(new AbortController().signal)
+    await worker.agent.start()
     // Simulates gossip about which services run where.
     host.onChange(() => {
       if (this.#silent.has(nodeId)) return

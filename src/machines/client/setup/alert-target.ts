@@ -4,8 +4,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { askSecret } from '../../../client/prompt.ts'
 import { addAlertTarget, parseTargetUrl } from '../../../client/session/add-alert-target.ts'
 import type { Session } from '../../../client/session/connect.ts'
-
-const ATTEMPTS_MAX = 3
+import { askOptional } from './ask-optional.ts'
 
 /** @throws {CliError} P2P_CLI_USAGE if P2P_ALERT_URL is invalid */
 export function givenAlertUrl({ environment }: CliContext): string | undefined {
@@ -17,26 +16,14 @@ export function givenAlertUrl({ environment }: CliContext): string | undefined {
  * @returns false if the user still has to add or correct a target
  */
 export async function setUpAlerts(cli: CliContext, cluster: Pick<Session, 'call'>, mayAsk: boolean): Promise<boolean> {
+  const ask = () => askSecret(cli, 'Slack, Discord or ntfy URL for alerts (hidden; press Enter to skip)')
   try {
     const given = givenAlertUrl(cli)
     if (given === undefined && (await cluster.call('GET /api/alerts')).targets.length > 0) return true
-    const url = given ?? (mayAsk && cli.input.isTTY ? await askForUrl(cli) : undefined)
+    const url = given ?? (mayAsk && cli.input.isTTY ? await askOptional(cli, ask, parseTargetUrl) : undefined)
     return url !== undefined && (await addAlertTarget(cli, cluster, { url }))
   } catch (error) {
     if (codeOf(error) !== 'P2P_CLI_CANCELLED') cli.stderr.write(`Alerts are not set up: ${plain(messageOf(error))}\n`)
     return false
   }
-}
-
-async function askForUrl(cli: CliContext): Promise<string | undefined> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const text = await askSecret(cli, 'Slack, Discord or ntfy URL for alerts (hidden; press Enter to skip)')
-    if (text.trim() === '') break
-    try {
-      return parseTargetUrl(text)
-    } catch (error) {
-      cli.stderr.write(`${messageOf(error)}\n`)
-    }
-  }
-  return undefined
 }

@@ -4,8 +4,7 @@ import type { CliContext } from '../../../client/context.ts'
 import { askText } from '../../../client/confirm.ts'
 import type { Session } from '../../../client/session/connect.ts'
 import { plain } from '../../../client/terminal/style.ts'
-
-const ATTEMPTS_MAX = 3
+import { askOptional } from './ask-optional.ts'
 
 /**
  * Sets the default domain, or asks for one. Never rejects, because the cluster is ready by now; the summary lists a missing domain.
@@ -17,24 +16,12 @@ export async function setUpDomain(
   given: string | undefined,
   mayAsk: boolean,
 ): Promise<void> {
+  const ask = () => askText(cli, 'Domain for new projects, such as apps.example (press Enter to skip): ')
   try {
-    const domain = given ?? (mayAsk && cli.input.isTTY ? await askForDomain(cli) : undefined)
+    const domain = given ?? (mayAsk && cli.input.isTTY ? await askOptional(cli, ask, parseDefaultDomain) : undefined)
     if (domain !== undefined) await cluster.call('PUT /api/default-domain', { body: { domain } })
   } catch (error) {
     if (codeOf(error) !== 'P2P_CLI_CANCELLED')
       cli.stderr.write(`The default domain was not set: ${plain(messageOf(error))}\n`)
   }
-}
-
-async function askForDomain(cli: CliContext): Promise<string | undefined> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const text = await askText(cli, 'Domain for new projects, such as apps.example (press Enter to skip): ')
-    if (text.trim() === '') break
-    try {
-      return parseDefaultDomain(text)
-    } catch (error) {
-      cli.stderr.write(`${plain(messageOf(error))}\n`)
-    }
-  }
-  return undefined
 }

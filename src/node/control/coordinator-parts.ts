@@ -67,7 +67,7 @@ export async function startCoordinatorParts(
     nodes: metrics.nodeHistories,
     services: metrics.serviceHistories,
     usage: metrics.usageHistories,
-    hosts: metrics.hostHistories,
+    hosts: metrics.traffic.histories,
   }
   await stack.start(new MetricStore({ ...needs, histories }, { directory: directory('metrics') }))
   const dashboard = createMetricsDashboardService(

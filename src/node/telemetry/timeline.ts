@@ -20,10 +20,10 @@ import {
   type AlertsNeeds,
   type AlertTargets,
   ClusterProblems,
-  createAlerts,
+  ClusterAlerts,
   createHeartbeat,
   createClusterWhy,
-  createTimelineSources,
+  TimelineSources,
   DatabaseWatch,
   KeptTraces,
 } from '../../telemetry/coordinator/index.ts'
@@ -99,7 +99,7 @@ export function createTimeline(
     alerts: AlertTargets & { heartbeat: string | undefined; webhookSecret?: string }
   },
 ): ClusterTimeline {
-  const databases = new DatabaseWatch({ clock, activity, onForeignLock, visits: () => metrics.visits() })
+  const databases = new DatabaseWatch({ clock, activity, onForeignLock, visits: () => metrics.traffic.visits() })
   const traces = new KeptTraces({ clock, random, log, membership, calls, logs })
   const problems = new ClusterProblems({
     exampleOf: (finding) => traces.exampleOf(finding),
@@ -115,7 +115,7 @@ export function createTimeline(
     logs,
     changeRemedy,
   })
-  const alerts = createAlerts(
+  const alerts = new ClusterAlerts(
     {
       clock,
       random,
@@ -136,7 +136,7 @@ export function createTimeline(
   return {
     limitUses: () => alerts.limitUses(),
     components: [
-      createTimelineSources({
+      new TimelineSources({
         clock,
         log,
         recorder: timeline,

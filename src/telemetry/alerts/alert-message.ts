@@ -1,4 +1,3 @@
-import type { ProblemParts } from '../contract/problem.ts'
 import type { Alert, NoticeType } from './alert.ts'
 import { alertFacts } from './alert-wire.ts'
 
@@ -14,19 +13,7 @@ export interface AlertMessage {
   text: string
   /** Dashboard page with more details. */
   url?: string | undefined
-  alert: {
-    id: string
-    rule: string
-    severity: string
-    title: string
-    detail: string
-    remedy?: string | undefined
-    parts?: ProblemParts | undefined
-    node_id?: string | undefined
-    service?: string | undefined
-    host?: string | undefined
-    since: string
-  }
+  alert: ReturnType<typeof alertFacts>
 }
 
 /** The cluster that sends the alerts. */

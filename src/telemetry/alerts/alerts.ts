@@ -54,15 +54,8 @@ const EVALUATE_MS = 5_000
 const LOG_FILTER = { level: 'WARNING' } as const
 const STATE = 'alerts/state'
 
-/** Creates the coordinator's alerting component. A problem that persists is recorded on the timeline and reported to every notification target. */
-export function createAlerts(
-  needs: AlertsNeeds,
-  options: AlertOrigin,
-): AlertsApi & Component & { limitUses(): LimitUse[] } {
-  return new ClusterAlerts(needs, options)
-}
-
-class ClusterAlerts implements AlertsApi, Component {
+/** The coordinator's alerting component. A problem that persists is recorded on the timeline and reported to every notification target. */
+export class ClusterAlerts implements AlertsApi, Component {
   readonly name = 'alerts'
   readonly #needs: AlertsNeeds
   readonly #origin: AlertOrigin

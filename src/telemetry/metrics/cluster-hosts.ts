@@ -46,6 +46,7 @@ interface KnownGateway {
 
 /** Aggregates the statistics for external requests across all gateways. Runs on a coordinator. */
 export class ClusterHosts {
+  /** Histories of external requests, by host. */
   readonly histories: HistoryTable<ServicePoint>
   readonly #clock: Clock
   readonly #membership: Membership
@@ -134,10 +135,12 @@ export class ClusterHosts {
     return visits
   }
 
+  /** Whether any request to the host has failed in the last few minutes. */
   hasFailures(host: string): boolean {
     return this.#recent.of(host, this.#clock.wallMs()).failures > 0
   }
 
+  /** Returns the slow routes of each host. A route appears once for each gateway that finds it slow. */
   slowRoutes(): Map<string, SlowRoute[]> {
     const all = new Map<string, SlowRoute[]>()
     for (const { slowRoutes, receivedMs } of this.#gateways.values()) {

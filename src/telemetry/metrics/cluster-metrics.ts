@@ -2,7 +2,6 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { isoTime } from '../../base/time.ts'
 import type { RouteSlot } from '../../gateway/contract/route-traffic.ts'
-import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { CpuUse } from '../problems/slow-causes.ts'
 import type { DashboardSource, MachineReading } from '../contract/dashboard-source.ts'
 import type {
@@ -59,10 +58,10 @@ export class ClusterMetrics implements DashboardSource {
   readonly serviceHistories = new HistoryTable(CALLS, SERVICE_HISTORIES_MAX, () => this.#projectOf)
   /** Resource usage histories of services that have their own processes. */
   readonly usageHistories = new HistoryTable(USAGE, SERVICE_HISTORIES_MAX, () => this.#projectOf)
+  readonly traffic: ClusterHosts
   readonly #needs: ClusterMetricsNeeds
   readonly #projectOf = (service: string): string => (this.#needs.projects?.() ?? ProjectIndex.EMPTY).of(service)
   readonly #methods = new SlotHistory()
-  readonly #hosts: ClusterHosts
   readonly #nodes: NodeReports
   readonly #problems: ReportedProblems
   readonly #startedWallMs: number
@@ -76,14 +75,9 @@ export class ClusterMetrics implements DashboardSource {
     const { gatewayAdmin = { gateways: () => [], hosts: () => [] } } = needs
     this.#nodes = new NodeReports(needs)
     this.#problems = new ReportedProblems(needs, this.nodeHistories)
-    this.#hosts = new ClusterHosts({ ...needs, gatewayAdmin, projectOf: this.#projectOf })
+    this.traffic = new ClusterHosts({ ...needs, gatewayAdmin, projectOf: this.#projectOf })
     this.#startedWallMs = needs.clock.wallMs()
     this.#startedMs = needs.clock.nowMs()
-  }
-
-  /** Histories of external requests, by host. */
-  get hostHistories(): HistoryTable<ServicePoint> {
-    return this.#hosts.histories
   }
 
   /** Returns the tasks in a node's last report. */
@@ -105,14 +99,14 @@ export class ClusterMetrics implements DashboardSource {
     const nowMs = this.#needs.clock.wallMs()
     this.nodeHistories.add(nodeId, nowMs, valuesOf(report.metrics))
     this.#nodes.set(nodeId, report)
-    this.#hosts.report(nodeId, report.gateway, report.seconds)
+    this.traffic.report(nodeId, report.gateway, report.seconds)
     this.#problems.countCalls(report.services)
     for (const [service, { methods = [] }] of Object.entries(report.services))
       for (const { name, calls, errors } of methods)
         this.#methods.add(service, name, nowMs, { requests: calls, failures: Math.min(calls, errors) })
     if (++this.#reports % SWEEP_EVERY_REPORTS === 0) this.#sweep()
     if (nodeId === this.#self) {
-      this.#hosts.sample()
+      this.traffic.sample()
       const services = this.#serviceSums()
       for (const [name, { calls, usage }] of services) {
         this.serviceHistories.add(name, nowMs, callValuesOf(calls))
@@ -128,7 +122,7 @@ export class ClusterMetrics implements DashboardSource {
     await this.nodeHistories.clear(nodeId)
     if (nodeId === undefined) {
       await Promise.all(
-        [this.serviceHistories, this.usageHistories, this.hostHistories].map((retained) => retained.clear()),
+        [this.serviceHistories, this.usageHistories, this.traffic.histories].map((retained) => retained.clear()),
       )
     }
     return cleared
@@ -245,11 +239,11 @@ export class ClusterMetrics implements DashboardSource {
   }
 
   hosts(): HostStats[] {
-    return this.#hosts.stats(this.#serviceSums())
+    return this.traffic.stats(this.#serviceSums())
   }
 
   hostHistory(host: string, range: HistoryRange, points: number): Promise<ServicePoint[]> {
-    return this.#hosts.history(host, range, points)
+    return this.traffic.history(host, range, points)
   }
 
   /** Returns the pending update of Docker in a node's last report. */
@@ -258,22 +252,7 @@ export class ClusterMetrics implements DashboardSource {
   }
 
   gatewayProblem(nodeId: NodeId): string | undefined {
-    return this.#hosts.problemOf(nodeId)
-  }
-
-  /** For each service that has a host, whether it has had requests in the last few minutes. */
-  visits(): Map<string, boolean> {
-    return this.#hosts.visits()
-  }
-
-  /** Whether any request to the host has failed in the last few minutes. */
-  hasFailedRequests(host: string): boolean {
-    return this.#hosts.hasFailures(host)
-  }
-
-  /** Returns the slow routes of each host. A route appears once for each gateway that finds it slow. */
-  slowRoutes(): ReadonlyMap<string, readonly SlowRoute[]> {
-    return this.#hosts.slowRoutes()
+    return this.traffic.problemOf(nodeId)
   }
 
   /** Returns the calls and failures of each of a service's methods over the last hour. Tasks count as calls. */
@@ -304,12 +283,12 @@ export class ClusterMetrics implements DashboardSource {
 
   findings(): Finding[] {
     const services = this.#serviceSums()
-    return [...this.#problems.find(services, this.#nodes.present()), ...this.#hosts.findings(services)]
+    return [...this.#problems.find(services, this.#nodes.present()), ...this.traffic.findings(services)]
   }
 
   #serviceSums(): Map<string, ServiceSums> {
     const services = sumServices(this.#nodes.alive(), (known) => this.#nodes.isFresh(known))
-    this.#hosts.addRequests(services)
+    this.traffic.addRequests(services)
     return services
   }
 

@@ -17,6 +17,7 @@ import type { OpenThread, StoreThread } from '../logs/store-thread.ts'
 import type { EventCalls } from './thread/event-table.ts'
 import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
 import { excessEvents } from './excess-events.ts'
+import { cutText } from '../../base/text/cut-text.ts'
 
 export interface EventStoreNeeds {
   clock: Clock
@@ -380,11 +381,7 @@ export class EventStore implements Timeline, EventRecorder, Component {
 function truncateEvent(event: NewTimelineEvent): NewTimelineEvent {
   return {
     ...event,
-    title: truncate(event.title, TITLE_CHARACTERS_MAX),
-    ...(event.detail !== undefined && { detail: truncate(event.detail, DETAIL_CHARACTERS_MAX) }),
+    title: cutText(event.title, TITLE_CHARACTERS_MAX),
+    ...(event.detail !== undefined && { detail: cutText(event.detail, DETAIL_CHARACTERS_MAX) }),
   }
-}
-
-function truncate(text: string, charactersMax: number): string {
-  return text.length <= charactersMax ? text : `${text.slice(0, charactersMax - 1)}…`
 }

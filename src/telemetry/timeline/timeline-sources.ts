@@ -39,11 +39,7 @@ const FOLLOW_RETRY_MS = 10_000
 const ERROR_RANK = LOG_LEVELS.indexOf('ERROR')
 
 /** Subscribes to every source of timeline events on a coordinator. All sources push their changes; none is polled. */
-export function createTimelineSources(needs: TimelineSourcesNeeds): Component {
-  return new TimelineSources(needs)
-}
-
-class TimelineSources implements Component {
+export class TimelineSources implements Component {
   readonly name = 'timeline-sources'
   readonly #needs: TimelineSourcesNeeds
   readonly #log: Logger

@@ -6,6 +6,7 @@ import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import { type Caller, contextOfNode } from '../../service/index.ts'
 import { TRACES_SERVICE } from './trace-methods.ts'
+import { firstNames } from '../../base/text/first-names.ts'
 
 export interface AskNodesNeeds {
   clock: Clock
@@ -57,9 +58,5 @@ export async function askNodes<Answer>(needs: AskNodesNeeds, question: Question<
 }
 
 function noteOn(nodes: readonly NodeId[], template: string): string[] {
-  if (nodes.length === 0) return []
-
-  const shown = nodes.toSorted().slice(0, NAMES_SHOWN_MAX).join(', ')
-  const more = nodes.length - NAMES_SHOWN_MAX
-  return [template.replace('NODES', more > 0 ? `${shown} and ${more} more` : shown)]
+  return nodes.length === 0 ? [] : [template.replace('NODES', firstNames(nodes.toSorted(), NAMES_SHOWN_MAX))]
 }

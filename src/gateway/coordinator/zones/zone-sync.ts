@@ -12,6 +12,7 @@ import { type NamePlan, planName, type Target, type ZoneFacts } from './plan-nam
 import { canonicalAddress, type DnsProvider, type DnsRecord, type NameChange, providerError } from './provider.ts'
 import type { ZoneRecords } from './resolve-name.ts'
 import { ttlOf } from './zone-settings.ts'
+import { LastResult } from '../../../base/last-result.ts'
 
 /** How often an unchanged zone is read, to notice other people's edits. */
 const POLL_MS = 30_000
@@ -76,7 +77,7 @@ export class ZoneSync {
   readonly #turns = new SerialQueue()
   readonly #stopped = new AbortController()
   #inputs: unknown
-  #reviewed: { inputs: unknown[]; review: ChangeReview } | undefined
+  readonly #reviewed = new LastResult<ChangeReview>()
   #pollAtMs = 0
   #notBeforeMs = 0
   #rangesAtMs = 0
@@ -207,11 +208,7 @@ export class ZoneSync {
   review(): ChangeReview {
     const addresses = this.targets().map(({ address }) => address)
     const inputs = [this.records, this.ledger, this.#needs.names(), addresses.join(), ...this.#needs.otherZones()]
-    const known = this.#reviewed
-    if (known?.inputs.length === inputs.length && inputs.every((each, at) => each === known.inputs[at]))
-      return known.review
-    this.#reviewed = { inputs, review: new ChangeReview(this.reviewFacts()) }
-    return this.#reviewed.review
+    return this.#reviewed.get(inputs, () => new ChangeReview(this.reviewFacts()))
   }
 
   facts(): ZoneFacts {

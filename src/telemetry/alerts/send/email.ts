@@ -1,3 +1,4 @@
+import { untilAborted } from '../../../base/time.ts'
 import { spanText } from '../../problems/wording.ts'
 import type { AlertMessage } from '../alert-message.ts'
 import { partLines, partsOf } from '../../contract/problem-parts.ts'
@@ -42,12 +43,6 @@ export function createEmail(options: EmailOptions): AlertSender {
         disableFileAccess: true,
         disableUrlAccess: true,
       })
-      const onAbort = Promise.withResolvers<never>()
-      const abort = (): void => {
-        transport.close()
-        onAbort.reject(signal.reason as Error)
-      }
-      signal.addEventListener('abort', abort, { once: true })
       try {
         const sending = transport.sendMail({
           from,
@@ -57,10 +52,9 @@ export function createEmail(options: EmailOptions): AlertSender {
           messageId: `<${message.delivery}@p2p-core.invalid>`,
           headers: { 'Auto-Submitted': 'auto-generated' },
         })
-        const { rejected, rejectedErrors = [] } = await Promise.race([sending.catch(refusal), onAbort.promise])
+        const { rejected, rejectedErrors = [] } = await untilAborted(sending.catch(refusal), signal)
         if (rejected.length > 0) throw new PartialRejection(refusalText(rejected, rejectedErrors))
       } finally {
-        signal.removeEventListener('abort', abort)
         transport.close()
       }
     },

@@ -10,7 +10,6 @@ import type { DashboardSource } from '../../contract/dashboard-source.ts'
 import type { NodeService } from '../../contract/dashboard-schemas.ts'
 import type { WhyAnswer, WhyOptions, WhySource } from '../../contract/why-schemas.ts'
 import type { Problem, ProblemList, ProblemSource } from '../../contract/problem.ts'
-import type { DeployedService } from '../deployment-events.ts'
 import type { ServiceWhyFacts } from './why-facts.ts'
 import { type ContainerProbeNeeds, withContainerProbe } from './why-container-probe.ts'
 import { whyHost } from './why-host.ts'
@@ -20,29 +19,14 @@ import { type OperationList, pendingDeploy } from '../../problems/first-deploy.t
 import { isDatabaseStrain } from '../../problems/causes.ts'
 import type { DatabaseWatch } from '../../problems/database-watch.ts'
 import { answerOf } from './why-answer.ts'
-
-/** The subset of the coordinator's orchestrator that this module uses. */
-export interface WhyDeployments {
-  list(): readonly {
-    deployment: { service: string; version: string; by: string; isStopped: boolean; requires?: readonly string[] }
-    wanted: number
-    data?: DeployedService['data']
-    rollout?: { state: string; reason?: string; nodes: readonly { nodeId: string; reason?: string }[] }
-    problems: readonly string[]
-    strays?: NonNullable<DeployedService['strays']>
-    job?: DeployedService['job']
-    replication?: DeployedService['replication']
-    hold?: NonNullable<ServiceWhyFacts['deployment']>['hold']
-    instances: readonly { nodeId: string }[]
-  }[]
-}
+import type { DeploymentStatus } from '../../../deploy/contract/deployment.ts'
 
 export interface ClusterWhyNeeds extends ContainerProbeNeeds {
   clock: Clock
   membership: Membership
   metrics: Pick<DashboardSource, 'services' | 'metrics' | 'hosts'>
   problems: ProblemSource
-  deployments: WhyDeployments
+  deployments: { list(): readonly DeploymentStatus[] }
   operations?: OperationList
   databases?: Pick<DatabaseWatch, 'refresh'>
   timeline: Timeline
@@ -148,10 +132,7 @@ async function serviceAnswer(
 }
 
 /** Returns the reason why a rollout is waiting, either as a whole or on one of its nodes. */
-function waitReason({
-  reason,
-  nodes,
-}: NonNullable<ReturnType<WhyDeployments['list']>[number]['rollout']>): string | undefined {
+function waitReason({ reason, nodes }: NonNullable<DeploymentStatus['rollout']>): string | undefined {
   const node = nodes.find((each) => each.reason !== undefined)
   return reason ?? (node && `${node.nodeId}: ${node.reason}`)
 }

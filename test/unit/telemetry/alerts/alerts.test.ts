@@ -14,7 +14,7 @@ import {
   PermanentRejection,
 } from '../../../../src/telemetry/alerts/send/alert-sender.ts'
 import type { DeployedService } from '../../../../src/telemetry/timeline/deployment-events.ts'
-import { ClusterProblems, createAlerts } from '../../../../src/telemetry/coordinator/index.ts'
+import { ClusterProblems, ClusterAlerts } from '../../../../src/telemetry/coordinator/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../../src/testing/index.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 import { serviceRecord } from '../../deploy/members.ts'
@@ -90,7 +90,7 @@ async function world(t: TestContext, ...senders: AlertSender[]): Promise<World> 
   const store = new MemoryStore()
   const events: NewTimelineEvent[] = []
   const make = (targets: readonly AlertSender[] = senders): AlertsApi & Component =>
-    createAlerts(
+    new ClusterAlerts(
       {
         clock,
         random: new SimulatedRandom(1),

@@ -79,7 +79,7 @@ function machine(t: TestContext, nodes = ['w1', 'w2']) {
       nodes: metrics.nodeHistories,
       services: metrics.serviceHistories,
       usage: metrics.usageHistories,
-      hosts: metrics.hostHistories,
+      hosts: metrics.traffic.histories,
     }
     const store = new MetricStore({ clock, log, openThread, histories }, { directory })
     await store.start(new AbortController().signal)

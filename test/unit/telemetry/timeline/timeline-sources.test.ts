@@ -6,7 +6,7 @@ import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { Member, MemberEvent, ServiceRecord } from '../../../../src/base/cluster/member.ts'
 import type { NewTimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
-import { createTimelineSources } from '../../../../src/telemetry/coordinator/index.ts'
+import { TimelineSources } from '../../../../src/telemetry/coordinator/index.ts'
 import { SimulatedClock } from '../../../../src/testing/index.ts'
 
 /** An async source of batches that ends when its signal aborts. */
@@ -67,7 +67,7 @@ async function sources(t: TestContext) {
     world.listening++
     return () => void world.listening--
   }
-  const component = createTimelineSources({
+  const component = new TimelineSources({
     clock,
     log: silentLogger,
     recorder: {

@@ -27,18 +27,24 @@ export function placementProblems(input: PlacementProblemsInput): string[] {
   if (capacities.length === 0) return [`Cannot place ${deployment.service}: the cluster has no nodes. Add a node.`]
 
   const byObstacle = Map.groupBy(capacities, (capacity) => firstObstacle(capacity, input))
-  const nodesWith = (obstacle: Obstacle): Nodes => byObstacle.get(obstacle) ?? []
+  const explain = (obstacle: Obstacle, describe: (nodes: Nodes, deployment: Deployment) => string[]): string[] => {
+    const nodes = byObstacle.get(obstacle)
+    return nodes ? describe(nodes, deployment) : []
+  }
+
   return [
     summaryOf(input),
-    ...explainOldReleases(nodesWith('old-release'), deployment),
-    ...explainWrongEngines(nodesWith('wrong-engine'), deployment),
-    ...explainPortConflicts(nodesWith('port-conflict'), deployment),
-    ...explainMissingLabels(nodesWith('missing-labels'), deployment),
-    ...explainLowCapacity(nodesWith('low-capacity'), deployment),
-    ...explainInstanceLimit(nodesWith('instance-limit'), deployment, perNodeMax),
-    ...explainDraining(nodesWith('draining')),
-    ...explainUnresponsive(nodesWith('unresponsive')),
-    ...explainOffline(nodesWith('offline')),
+    ...explain('old-release', explainOldReleases),
+    ...explain('wrong-engine', explainWrongEngines),
+    ...explain('port-conflict', explainPortConflicts),
+    ...explain('missing-labels', explainMissingLabels),
+    ...explain('low-capacity', explainLowCapacity),
+    ...explain('instance-limit', (nodes) => explainInstanceLimit(nodes, deployment, perNodeMax)),
+    ...explain('draining', (nodes) => [`${namesAre(nodes)} being drained. Run p2p undrain ${nodes[0]?.node.nodeId}.`]),
+    ...explain('unresponsive', (nodes) => [`${namesAre(nodes)} not responding.`]),
+    ...explain('offline', (nodes) => [
+      `${namesAre(nodes)} offline. Start ${nodes.length === 1 ? 'it' : 'them'} again.`,
+    ]),
   ]
 }
 
@@ -88,8 +94,6 @@ function summaryOf({ deployment: { service }, wanted, missing }: PlacementProble
 }
 
 function explainOldReleases(nodes: Nodes, deployment: Deployment): string[] {
-  if (nodes.length === 0) return []
-
   const reasons = nodes.slice(0, NAMES_MAX).map(({ node }) => outdatedText(node, deployment))
   const remedy = outdatedRemedy(
     nodes.map(({ node }) => node),
@@ -111,8 +115,6 @@ function explainWrongEngines(nodes: Nodes, { placement }: Deployment): string[] 
 }
 
 function explainPortConflicts(nodes: Nodes, deployment: Deployment): string[] {
-  if (nodes.length === 0) return []
-
   const sentences = nodes.slice(0, NAMES_MAX).map((capacity) => portConflictText(capacity, deployment))
   if (nodes.length > NAMES_MAX) sentences.push(`The same applies to ${nodes.length - NAMES_MAX} more nodes.`)
   return [...sentences, 'Change one of the ports under `ports` (0 means any free port), or add a node.']
@@ -132,8 +134,6 @@ function explainMissingLabels(nodes: Nodes, deployment: Deployment): string[] {
 }
 
 function explainLowCapacity(nodes: Nodes, deployment: Deployment): string[] {
-  if (nodes.length === 0) return []
-
   const sentences = nodes
     .slice(0, NAMES_MAX)
     .map((capacity) => `${capacity.node.nodeId} lacks ${capacity.lack(deployment).join(' and ')}.`)
@@ -148,27 +148,11 @@ function explainLowCapacity(nodes: Nodes, deployment: Deployment): string[] {
 
 function explainInstanceLimit(nodes: Nodes, deployment: Deployment, perNodeMax: number): string[] {
   // A service that runs on every node is meant to reach the limit on each.
-  if (nodes.length === 0 || deployment.count === 'every') return []
+  if (deployment.count === 'every') return []
 
   const why = deployment.job ? 'A job runs at most once per node' : `The limit is ${perNodeMax} per node (perNodeMax)`
   const remedy = perNodeMax < DEPLOYED_SERVICE.perNodeMax ? 'Raise the limit or add a node' : 'Add a node'
-  return [`${why}, and ${names(nodes)} ${isOrAre(nodes)} at that limit. ${remedy}.`]
-}
-
-function explainDraining(nodes: Nodes): string[] {
-  const [first] = nodes
-  if (!first) return []
-  return [`${names(nodes)} ${isOrAre(nodes)} being drained. Run p2p undrain ${first.node.nodeId}.`]
-}
-
-function explainUnresponsive(nodes: Nodes): string[] {
-  if (nodes.length === 0) return []
-  return [`${names(nodes)} ${isOrAre(nodes)} not responding.`]
-}
-
-function explainOffline(nodes: Nodes): string[] {
-  if (nodes.length === 0) return []
-  return [`${names(nodes)} ${isOrAre(nodes)} offline. Start ${nodes.length === 1 ? 'it' : 'them'} again.`]
+  return [`${why}, and ${namesAre(nodes)} at that limit. ${remedy}.`]
 }
 
 /** Describes a port conflict, for example `Port 9090 on worker-1 is in use by shop.` */
@@ -187,8 +171,8 @@ function names(capacities: readonly NodeCapacity[]): string {
   return more > 0 ? `${listed.join(', ')} and ${more} more` : listed.join(' and ').replace(/ and (?=.* and )/g, ', ')
 }
 
-function isOrAre(nodes: Nodes): string {
-  return nodes.length === 1 ? 'is' : 'are'
+function namesAre(nodes: Nodes): string {
+  return `${names(nodes)} ${nodes.length === 1 ? 'is' : 'are'}`
 }
 
 function hasOrHave(nodes: Nodes): string {

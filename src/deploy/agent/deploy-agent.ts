@@ -403,12 +403,8 @@ export class DeployAgent implements Component {
   #reconciler(service: string): ServiceReconciler {
     const existing = this.#reconcilers.get(service)
     if (existing) return existing
-    const { clock, random, host, membership } = this.#needs
     const reconciler = new ServiceReconciler(service, {
-      clock,
-      random,
-      host,
-      membership,
+      ...this.#needs,
       ...this.#specNeeds,
       onInUse: (name, digest) => this.#inUse(name, digest),
       moves: this.#moves,
@@ -417,8 +413,7 @@ export class DeployAgent implements Component {
       },
       lease: () => this.#leases.of(service),
       lacksData: (target) => this.#lacksData(target),
-      run: (name) => this.#state.run(name),
-      saveRun: (name, run) => this.#state.saveRun(name, run),
+      state: this.#state,
       callers: (name) => this.#callers.of(name),
       commands: (name) => this.#commands.count(name),
       reconcilerOf: (name) => this.#reconcilers.get(name),

@@ -14,7 +14,7 @@ import type { Deployment } from '../contract/deployment.ts'
 import { isImageFailure } from '../../bundles/index.ts'
 import { isRunning } from '../plan/instance-health.ts'
 import { usedServices } from '../plan/uses.ts'
-import type { LocalJobRun } from './agent-state.ts'
+import type { LocalJobRun, AgentState } from './agent-state.ts'
 import type { DataMoves } from './data-moves.ts'
 import { specOf, type SpecNeeds } from './deployment-spec.ts'
 import type { AgentReplicas } from './agent-features.ts'
@@ -37,12 +37,10 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   clock: Clock
   random: Random
   host: ServiceHost
+  state: Pick<AgentState, 'run' | 'saveRun'>
   membership: Pick<Membership, 'members'>
   /** Records that the artifact now runs here. */
   onInUse(service: string, digest: ArtifactDigest): Promise<void>
-  /** Returns the job's last run on this node. The result is stored, so it survives node restarts. */
-  run(service: string): LocalJobRun | undefined
-  saveRun(service: string, run: LocalJobRun): Promise<void>
   moves: Pick<DataMoves, 'follow' | 'progress'>
   replicas: Pick<AgentReplicas, 'prepare'>
   /** Returns this node's right to run the service as a singleton. */
@@ -115,7 +113,9 @@ export class ServiceReconciler {
   /** Whether the service is a singleton that should run here, but this node does not hold its lease. */
   get waitsForLease(): boolean {
     const { deployment, instances = 0, run } = this.#target ?? {}
-    const isDue = deployment?.job ? run !== undefined && run.id !== this.#needs.run(this.service)?.id : instances > 0
+    const isDue = deployment?.job
+      ? run !== undefined && run.id !== this.#needs.state.run(this.service)?.id
+      : instances > 0
     return deployment?.isSingleton === true && isDue && !this.#needs.lease().isHeld()
   }
 
@@ -182,12 +182,12 @@ export class ServiceReconciler {
   hostChanged(): void {
     const instances = this.#failure === undefined || this.#running ? [] : (this.#hostState()?.instances ?? [])
     if (instances.length > 0 && instances.every(({ state }) => state === 'running')) this.retryNow()
-    if (this.#target?.deployment.job && this.#needs.run(this.service)?.state === 'running') this.#runAttempt()
+    if (this.#target?.deployment.job && this.#needs.state.run(this.service)?.state === 'running') this.#runAttempt()
   }
 
   report(): AssignmentReport {
     const state = this.#hostState()
-    const run = this.#needs.run(this.service)
+    const run = this.#needs.state.run(this.service)
     const callers = this.#needs.callers(this.service)
     const move = this.#needs.moves.progress(this.service)
     const commands = this.#needs.commands(this.service)
@@ -328,7 +328,7 @@ export class ServiceReconciler {
   async #releaseLease(): Promise<void> {
     // The host notifies this reconciler synchronously, which must not happen before the attempt is recorded as running.
     await Promise.resolve()
-    const last = this.#needs.run(this.service)
+    const last = this.#needs.state.run(this.service)
     const result = this.#runResult()
     if (!this.#hostState()?.isStopped) await this.#needs.host.remove(this.service)
     if (last?.state !== 'running') return
@@ -380,7 +380,7 @@ export class ServiceReconciler {
   async #convergeJob(target: Assignment, signal: AbortSignal): Promise<void> {
     const { host } = this.#needs
     const { run, deployment } = target
-    const last = this.#needs.run(this.service)
+    const last = this.#needs.state.run(this.service)
     if (last?.state === 'running') {
       const end = this.#runResult()
       if (!end && run?.id === last.id) return
@@ -428,7 +428,7 @@ export class ServiceReconciler {
   }
 
   async #saveRun(run: LocalJobRun): Promise<void> {
-    await this.#needs.saveRun(this.service, run)
+    await this.#needs.state.saveRun(this.service, run)
   }
 
   /** Returns the result of the current run, or undefined while it is in progress. */

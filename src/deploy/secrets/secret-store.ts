@@ -56,38 +56,25 @@ export class SecretStore {
   readonly zoneUsing: (name: string) => string | undefined
   /** The one list of the cluster's own secrets, which no project may get or set. Everything that the cluster reads from this store belongs here. */
   readonly clusterUseOf: ClusterUseOf
-  readonly #store: ControlStore
-  readonly #clock: Clock
-  readonly #log: Logger
-  readonly #projects: KnownProjects
+  readonly #needs: SecretStoreNeeds & { projects: KnownProjects }
   readonly #secrets = new Map<string, StoredSecret>()
   /** The secrets that have a value, by the part of their names before the first slash. */
   readonly #folders = new Map<string, SecretUse & { names: Set<string> }>()
   #digest = 0n
 
-  constructor({
-    store,
-    clock,
-    log,
-    zoneUsing = () => undefined,
-    projects = () => ProjectIndex.EMPTY,
-    isBackupCredential,
-    configuredUseOf,
-  }: SecretStoreNeeds) {
+  constructor(needs: SecretStoreNeeds) {
+    const { zoneUsing = () => undefined, isBackupCredential, configuredUseOf } = needs
     this.clusterUseOf = (name) => {
       const zone = zoneUsing(name)
       if (zone !== undefined) return `the credential of the DNS zone ${zone}`
       return isBackupCredential?.(name) ? 'the credentials of backups' : configuredUseOf?.(name)
     }
     this.zoneUsing = zoneUsing
-    this.#store = store
-    this.#clock = clock
-    this.#log = log
-    this.#projects = projects
+    this.#needs = { projects: () => ProjectIndex.EMPTY, ...needs }
   }
 
   async load(): Promise<void> {
-    for (const { key, value } of await this.#store.range(PREFIX)) {
+    for (const { key, value } of await this.#needs.store.range(PREFIX)) {
       this.#remember(key.slice(PREFIX.length), parseJsonValue(value) as StoredSecret)
     }
   }
@@ -164,14 +151,15 @@ export class SecretStore {
       if (this.isLatest(name, value)) continue
       const { versions = [] } = this.#secrets.get(name) ?? {}
       const version = this.nextVersion(name)
-      const newest = { version, value, atMs: this.#clock.wallMs(), by }
+      const newest = { version, value, atMs: this.#needs.clock.wallMs(), by }
       changed.set(name, { lastVersion: version, versions: [newest, ...versions].slice(0, VERSIONS_MAX) })
     }
     if (changed.size === 0) return
 
     this.#requireRoom(changed)
     await this.#save([...changed])
-    for (const [name, { lastVersion: version }] of changed) this.#log.info('Secret updated', { name, version, by })
+    for (const [name, { lastVersion: version }] of changed)
+      this.#needs.log.info('Secret updated', { name, version, by })
   }
 
   /** Forgets one value, so that the one before it is the latest again. */
@@ -193,7 +181,7 @@ export class SecretStore {
       throw new DeployError('P2P_DEPLOY_SECRET_UNKNOWN', `Secret ${name} not found`, { name })
     }
     await this.#save([[name, { lastVersion, versions: [], ...options }]])
-    this.#log.info('Secret deleted', { name, by })
+    this.#needs.log.info('Secret deleted', { name, by })
   }
 
   #requireRoom(changed: ReadonlyMap<string, StoredSecret>): void {
@@ -203,7 +191,7 @@ export class SecretStore {
       const used = growths.reduce((sum, { amount }) => sum + amount, use.used)
       if (!isNearlyFull({ ...use, used })) continue
 
-      const projects = this.#projects()
+      const projects = this.#needs.projects()
       const added = growths.map(({ name, amount }): Holding => [projectOf(folderOf(name), projects), amount])
       const refusal = limitRefusal(use, added, projects.members)
       if (refusal !== undefined) throw invalid(refusal, growths.find(({ amount }) => amount > 0)?.name ?? '')
@@ -215,7 +203,7 @@ export class SecretStore {
       limit: CLUSTER_LIMITS[measure],
       used: this.#folders.values().reduce((sum, folder) => sum + folder[measure], 0),
       holdings: () => {
-        const projects = this.#projects()
+        const projects = this.#needs.projects()
         return [...this.#folders].map(([name, folder]) => [projectOf(name, projects), folder[measure]])
       },
     }
@@ -230,7 +218,7 @@ export class SecretStore {
   }
 
   async #save(secrets: readonly (readonly [name: string, StoredSecret])[]): Promise<void> {
-    await this.#store.transact({
+    await this.#needs.store.transact({
       operations: secrets.map(([name, secret]) => ({ type: 'put', key: PREFIX + name, value: jsonValue(secret) })),
     })
     for (const [name, secret] of secrets) this.#remember(name, secret)

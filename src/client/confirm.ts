@@ -7,7 +7,7 @@ import type { CliContext } from './context.ts'
  * @param flag the flag that skips the prompt, such as `--yes`
  * @throws {CliError} P2P_CLI_USAGE if the user declines or there is no terminal
  */
-export async function confirm(cli: CliContext, question: string, flag: string): Promise<void> {
+export async function confirm(cli: CliContext, question: string, flag = '--yes'): Promise<void> {
   if (!cli.input.isTTY) throw usageError(`${question} Cannot prompt without a terminal; use ${flag}`)
   const answer = await askText(cli, `${question} [y/N] `)
   if (!/^y(es)?$/i.test(answer.trim())) throw usageError('Aborted')

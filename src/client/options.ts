@@ -57,6 +57,11 @@ export function countOption<Usage extends string>(flags: Usage, description: str
   return new Option(flags, `${description} (${min} to ${max})`).argParser(wholeNumber(min, max))
 }
 
+/** Returns an option whose value is the number of an open file descriptor. */
+export function descriptorOption<Usage extends string>(flags: Usage, description: string) {
+  return new Option(flags, description).argParser(wholeNumber(0, 1_023))
+}
+
 /** Parses a number of CPU cores, such as 0.5 or 2. */
 export function coreCount(text: string): number {
   if (/^\d{1,4}(\.\d{1,3})?$/.test(text) && Number(text) <= DEPLOYED_SERVICE.cpusMax) return Number(text)
@@ -123,15 +128,19 @@ export const withConnection = optionSet((command) =>
     .option('--profile <name>', 'login profile to use, created with "p2p login --profile"'),
 )
 
+/** The options of a command that asks the cluster and prints the result. */
+export const withReport = optionSet((command) => withOutput(withConnection(command)))
+
+/** Adds a subcommand that connects to the cluster. */
+export function subcommand<Usage extends string>(parent: Command, usage: Usage, description: string) {
+  return withConnection(parent.command(usage).description(description))
+}
+
 /** Adds the options that unlock the vault. */
 export const withUnlock = optionSet((command) =>
   command
     .option('--password <password>', 'vault password (visible in the process list)')
-    .addOption(
-      new Option('--password-fd <descriptor>', 'read the password from this open file descriptor').argParser(
-        wholeNumber(0, 1_023),
-      ),
-    )
+    .addOption(descriptorOption('--password-fd <descriptor>', 'read the password from this open file descriptor'))
     .option('--manual-password', 'prompt for the vault password')
     .option('--use-plot-auth', 'unlock the vault with the key file; this is the default'),
 )
@@ -139,6 +148,4 @@ export const withUnlock = optionSet((command) =>
 /** Adds the options of commands that start a change and wait for it. */
 export const INTENDED_HELP = 'never undo this change automatically, even if it fails its trial'
 
-export const withChange = optionSet((command) =>
-  withOutput(withConnection(command)).option('--detach', 'do not wait for completion'),
-)
+export const withChange = optionSet((command) => withReport(command).option('--detach', 'do not wait for completion'))

@@ -40,5 +40,5 @@ export async function confirmDowntime(
   if (services.length === 0) return
   const text = `These services have data and will be unavailable while their node is stopped: ${services.join(', ')}.`
   if (flags.yes || !cli.input.isTTY) cli.stderr.write(`${text}\n`)
-  else await confirm(cli, `${text} Continue?`, '--yes')
+  else await confirm(cli, `${text} Continue?`)
 }

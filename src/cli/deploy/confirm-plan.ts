@@ -15,7 +15,7 @@ export async function confirmPlans(
   if (flags.yes || flags.force) return
   for (const plan of plans) {
     for (const { code, message } of plan.confirmations ?? []) {
-      if (code !== 'EMPTY_VOLUMES') await confirm(cli, `${plain(message)}. Continue?`, '--yes')
+      if (code !== 'EMPTY_VOLUMES') await confirm(cli, `${plain(message)}. Continue?`)
     }
   }
 }

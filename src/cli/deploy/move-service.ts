@@ -62,7 +62,7 @@ export async function requestMove<Result>(
   const body = { to: node, ...(from !== undefined && { from }), ...(withoutData && { without_data: true }) }
   return send(body).catch(async (error: unknown) => {
     if (!(error instanceof P2PError) || error.details['reason'] !== 'target-has-more-data') throw error
-    if (!yes) await confirm(cli, `${plain(error.message)}. Set that data aside and move anyway?`, '--yes')
+    if (!yes) await confirm(cli, `${plain(error.message)}. Set that data aside and move anyway?`)
     return send({ ...body, replace_data: true })
   })
 }

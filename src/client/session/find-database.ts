@@ -4,7 +4,6 @@ import { plain } from '../terminal/style.ts'
 import { allDeployments } from './all-services.ts'
 import type { Session } from './connect.ts'
 
-export const DATABASE_ARGUMENT = ['<name>', 'a database, or a project that has one'] as const
 export const BUCKET_ARGUMENT = ['<name>', 'a bucket, or a project that has one'] as const
 
 type StoreKey = 'database' | 'bucket'

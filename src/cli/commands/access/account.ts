@@ -1,8 +1,8 @@
-import { type Command, Option } from '@commander-js/extra-typings'
+import type { Command } from '@commander-js/extra-typings'
 import type { ApiAccount } from '../../../api/types.ts'
 import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, descriptorOption, type FlagsOf, subcommand, withReport } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { facts, show } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
@@ -12,14 +12,12 @@ import { userPassword } from '../../../client/session/sign-in/new-password.ts'
 import { grantText } from '../../../base/cluster/identity.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  showAccountCommand(command).action(wrap(showAccount))
+  withReport(command).action(wrap(showAccount))
   setUpTotpCommand(command).action(wrap(setUpTotp))
 }
 
-const showAccountCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p account` */
-async function showAccount(cli: CliContext, flags: FlagsOf<typeof showAccountCommand>): Promise<void> {
+async function showAccount(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   const account = await session.call('GET /auth/account')
   await show(cli, flags.output, account, () => {
@@ -42,8 +40,8 @@ async function showAccount(cli: CliContext, flags: FlagsOf<typeof showAccountCom
 }
 
 const setUpTotpCommand = (command: Command) =>
-  withConnection(command.command('totp').description('Set up an authenticator app as your second factor')).addOption(
-    new Option('--password-fd <n>', 'read your password from this file descriptor').argParser(wholeNumber(0, 1_023)),
+  subcommand(command, 'totp', 'Set up an authenticator app as your second factor').addOption(
+    descriptorOption('--password-fd <n>', 'read your password from this file descriptor'),
   )
 
 /** `p2p account totp`. Writes only the recovery codes to stdout. */

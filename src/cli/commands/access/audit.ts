@@ -3,7 +3,7 @@ import type { ApiAuditRecord } from '../../../api/types.ts'
 import { ROWS_MAX } from '../../../base/services/bounds.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withReport } from '../../../client/options.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
@@ -22,7 +22,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const auditCommand = (command: Command) =>
-  withOutput(withConnection(command))
+  withReport(command)
     .option('--who <text>', 'filter by actor (substring), such as ada')
     .option('--act <text>', 'filter by action (substring), such as tokens or DELETE')
     .option(

@@ -1,7 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, wholeNumber } from '../../../client/options.ts'
+import { type ActionWrapper, descriptorOption, type FlagsOf } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { checkedUrl } from '../../../client/session/checked-url.ts'
 import { chooseCredentialFile } from '../../../client/session/sign-in/credential-file.ts'
@@ -27,9 +27,7 @@ const loginCommand = (command: Command) =>
   command
     .argument('[url]')
     .option('--name <name>', 'sign in as this user; prompts for the password (env: P2P_USER_PASSWORD)')
-    .addOption(
-      new Option('--password-fd <n>', 'read the password from this file descriptor').argParser(wholeNumber(0, 1_023)),
-    )
+    .addOption(descriptorOption('--password-fd <n>', 'read the password from this file descriptor'))
     .option('--token-file <file>', 'sign in as a service account with the token in this file')
     .option('--fingerprint <hex>', 'cluster CA fingerprint, to verify the coordinator on first sign-in')
     .option('--ca-file <file>', 'cluster root certificate, as an alternative to --fingerprint')

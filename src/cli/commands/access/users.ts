@@ -7,11 +7,13 @@ import type { CliContext } from '../../../client/context.ts'
 import {
   type ActionWrapper,
   collect,
+  descriptorOption,
   type FlagsOf,
   optionSet,
-  wholeNumber,
+  subcommand,
   withConnection,
   withOutput,
+  withReport,
 } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { type OutputFormat, show, showRows } from '../../../client/terminal/show.ts'
@@ -29,9 +31,7 @@ type PasswordFlags = FlagsOf<typeof withPassword>
 const withPassword = optionSet((command) =>
   command
     .option('--password', 'set a password instead of creating an invitation; prompts twice (env: P2P_USER_PASSWORD)')
-    .addOption(
-      new Option('--password-fd <n>', 'read the password from this file descriptor').argParser(wholeNumber(0, 1_023)),
-    ),
+    .addOption(descriptorOption('--password-fd <n>', 'read the password from this file descriptor')),
 )
 
 const withProjects = optionSet((command) =>
@@ -57,10 +57,8 @@ const withProjects = optionSet((command) =>
 )
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  listUsersCommand(command).action(wrap(listUsers))
-  withOutput(withConnection(command.command('list').description('List users and service accounts'))).action(
-    wrap(listUsers),
-  )
+  withReport(command).action(wrap(listUsers))
+  withOutput(subcommand(command, 'list', 'List users and service accounts')).action(wrap(listUsers))
   addUserCommand(command).action(wrap(addUser))
   setUserRoleCommand(command).action(wrap(setUserRole))
   resetUserCommand(command).action(wrap(resetUser))
@@ -84,10 +82,8 @@ Examples:
   )
 }
 
-const listUsersCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p users list` */
-async function listUsers(cli: CliContext, flags: FlagsOf<typeof listUsersCommand>): Promise<void> {
+async function listUsers(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   const response = await session.call('GET /api/users')
   const { users, signed_in_by_provider: signedIn = [] } = response
@@ -174,22 +170,14 @@ async function addUser(cli: CliContext, name: string, flags: FlagsOf<typeof addU
 const resetUserCommand = (command: Command) =>
   withPassword(
     withOutput(
-      withConnection(
-        command
-          .command('reset <name>')
-          .description("Reset a user's password and second factor, or a service account's token"),
-      ),
+      subcommand(command, 'reset <name>', "Reset a user's password and second factor, or a service account's token"),
     ),
   ).option('-y, --yes', 'skip the confirmation prompt')
 
 /** `p2p users reset NAME` */
 async function resetUser(cli: CliContext, name: string, flags: FlagsOf<typeof resetUserCommand>): Promise<void> {
   if (!flags.yes)
-    await confirm(
-      cli,
-      `This revokes the password, second factor and sessions (or token) of ${name}. Continue?`,
-      '--yes',
-    )
+    await confirm(cli, `This revokes the password, second factor and sessions (or token) of ${name}. Continue?`)
   const session = await connect(cli, flags)
   const body = await passwordOf(cli, name, flags)
   const created = await session.call('POST /api/users/{name}/reset', { params: { name }, body })
@@ -224,15 +212,16 @@ async function setUserRole(
 }
 
 const removeUserCommand = (command: Command) =>
-  withConnection(
-    command.command('remove <name>').description('Remove a user or service account, revoking access within seconds'),
-  ).option('-y, --yes', 'skip the confirmation prompt')
+  subcommand(command, 'remove <name>', 'Remove a user or service account, revoking access within seconds').option(
+    '-y, --yes',
+    'skip the confirmation prompt',
+  )
 
 /** `p2p users remove NAME` */
 async function removeUser(cli: CliContext, name: string, flags: FlagsOf<typeof removeUserCommand>): Promise<void> {
   const session = await connect(cli, flags)
   const where = session.login.role === 'admin' ? '' : ' from the projects that you own'
-  if (!flags.yes) await confirm(cli, `${name} will be removed${where} and signed out everywhere. Continue?`, '--yes')
+  if (!flags.yes) await confirm(cli, `${name} will be removed${where} and signed out everywhere. Continue?`)
   await session.call('DELETE /api/users/{name}', { params: { name } })
   cli.stderr.write(`Removed${where}: ${plain(name)}\nChange any passwords and keys of apps that they know\n`)
   await reportUnreachableGateways(cli, session)

@@ -1,8 +1,8 @@
 import type { Command } from '@commander-js/extra-typings'
-import { CliError } from '../../../base/errors.ts'
+import { usageError } from '../../../base/errors.ts'
 import { BACKUP_DEFAULTS } from '../../../backups/contract/service-backups.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { facts, show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { printRisks } from '../../../client/session/backup-directories.ts'
@@ -29,9 +29,10 @@ export function scheduleOf({ to, cron, timeZone, keep, credentials }: Omit<Defau
 }
 
 const defaultCommand = (command: Command) =>
-  withSchedule(
-    withOutput(withConnection(command.command('default').description('Show or set how data is backed up by default'))),
-  ).option('--clear', 'give new data no backups; existing schedules stay')
+  withSchedule(withOutput(subcommand(command, 'default', 'Show or set how data is backed up by default'))).option(
+    '--clear',
+    'give new data no backups; existing schedules stay',
+  )
 
 type DefaultFlags = FlagsOf<typeof defaultCommand>
 
@@ -39,7 +40,7 @@ type DefaultFlags = FlagsOf<typeof defaultCommand>
 async function run(cli: CliContext, flags: DefaultFlags): Promise<void> {
   const isSet = (flags.to ?? flags.credentials ?? flags.cron ?? flags.timeZone ?? flags.keep) !== undefined
   if (isSet && flags.clear)
-    throw new CliError('P2P_CLI_USAGE', '--clear removes the default, so it takes no settings. Use one or the other')
+    throw usageError('--clear removes the default, so it takes no settings. Use one or the other')
   const body = isSet ? { settings: scheduleOf(flags) } : undefined
   const session = await connect(cli, flags)
   const result = await (body

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand } from '../../../client/options.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { findDirectories } from '../../../client/session/backup-directories.ts'
 import { connect } from '../../../client/session/connect.ts'
@@ -15,12 +15,8 @@ export function registerRestore(command: Command, wrap: ActionWrapper): void {
 }
 
 const restoreCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('restore')
-      .arguments('<name> [id]')
-      .description('Replace the data of a service or project with a backup, by default the newest'),
-  )
+  subcommand(command, 'restore', 'Replace the data of a service or project with a backup, by default the newest')
+    .arguments('<name> [id]')
     .option(
       '--at <time>',
       'for buckets and continuous backups: how long ago, such as 10m, or a time such as 2026-01-02T03:04:05Z',
@@ -52,7 +48,7 @@ async function restore(cli: CliContext, name: string, id: string | undefined, fl
   cli.stderr.write(comparisonText(plan.comparison, styler(cli.stderr, cli.environment)))
   for (const line of notTakenBack(plan.consequences, plan.comparison)) cli.stderr.write(`${plain(line)}\n`)
   const stopped = `${plain(plan.services.join(', '))} ${plan.services.length === 1 ? 'is' : 'are'}`
-  if (!flags.yes) await confirm(cli, `${stopped} stopped meanwhile, and the current data is kept. Continue?`, '--yes')
+  if (!flags.yes) await confirm(cli, `${stopped} stopped meanwhile, and the current data is kept. Continue?`)
 
   const started = await session.call('POST /api/restores', { body: { ...request, backups: plan.backups } })
   return reportOperation(cli, session, started, { output: 'table' })

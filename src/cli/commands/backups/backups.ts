@@ -1,12 +1,19 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import type { ApiResult } from '../../../api/types.ts'
-import { CliError, DeployError } from '../../../base/errors.ts'
+import { DeployError, usageError } from '../../../base/errors.ts'
 import type { BackupOperation, ChosenBackups, ServiceBackupStatus } from '../../../backups/contract/service-backups.ts'
 import { listedBackups } from '../../../backups/contract/listed-backups.ts'
 import { periodsText } from '../../../backups/contract/backup-progress.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import {
+  type ActionWrapper,
+  type FlagsOf,
+  subcommand,
+  withConnection,
+  withOutput,
+  withReport,
+} from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { facts, show, showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -65,11 +72,11 @@ Examples:
 }
 
 const listCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[name]')))
+  withReport(command.argument('[name]'))
     .option('--scan', 'read the list from the repository first')
     .option('--deleted', 'list those of a deleted project with the same name instead')
 const named = (command: Command, name: string, description: string) =>
-  withConnection(command.command(name).argument('<name>').description(description))
+  subcommand(command, name, description).argument('<name>')
 const startCommand = (command: Command, name: string, description: string) =>
   withOutput(named(command, name, description))
 const runCommand = (command: Command) => startCommand(command, 'run', 'Make a backup now, and wait for it')
@@ -99,7 +106,7 @@ const setCommand = (command: Command) =>
 /** `p2p backups [NAME]` */
 async function list(cli: CliContext, name: string | undefined, flags: FlagsOf<typeof listCommand>): Promise<number> {
   if (name === undefined && (flags.scan || flags.deleted))
-    throw new CliError('P2P_CLI_USAGE', `${flags.scan ? '--scan' : '--deleted'} needs the name of a service or project`)
+    throw usageError(`${flags.scan ? '--scan' : '--deleted'} needs the name of a service or project`)
   const session = await connect(cli, flags)
   const ago = (time: string): string => relativeTime(Date.parse(time), cli.wallMs())
   if (name === undefined) {
@@ -274,8 +281,7 @@ function onlyDirectory(directories: ServiceBackupStatus[], name: string, flag: s
   const choices = used.length > 0 ? used : directories
   const found = choices.length === 1 ? choices[0] : choices.find((each) => each.name === name)
   if (found) return found
-  throw new CliError(
-    'P2P_CLI_USAGE',
+  throw usageError(
     `${flag} applies to one service or volume. Name one of: ${choices.map((each) => each.name).join(', ')}`,
   )
 }

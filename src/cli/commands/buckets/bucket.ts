@@ -6,7 +6,7 @@ import { CliError } from '../../../base/errors.ts'
 import { missingObjectsText, toleratesFailure } from '../../../buckets/contract/bucket-schemas.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { BUCKET_ARGUMENT, findBucket } from '../../../client/session/find-database.ts'
 import { facts, show, table } from '../../../client/terminal/show.ts'
@@ -37,24 +37,20 @@ Examples:
   recoverCommand(command).action(wrap(recover))
 }
 
-const subcommand = (command: Command, name: string, description: string) =>
-  withConnection(
-    command
-      .command(name)
-      .argument(...BUCKET_ARGUMENT)
-      .description(description),
-  )
+const bucketCommand = (command: Command, name: string, description: string) =>
+  subcommand(command, name, description).argument(...BUCKET_ARGUMENT)
 
-const statusCommand = (command: Command) => withOutput(subcommand(command, 'status', "Show a bucket's size and copies"))
+const statusCommand = (command: Command) =>
+  withOutput(bucketCommand(command, 'status', "Show a bucket's size and copies"))
 
 const rebuildCommand = (command: Command) =>
-  subcommand(command, 'rebuild', 'Set a damaged copy aside, and fill a new one from the others').argument(
+  bucketCommand(command, 'rebuild', 'Set a damaged copy aside, and fill a new one from the others').argument(
     '<node>',
     'the node of the copy',
   )
 
 const recoverCommand = (command: Command) =>
-  subcommand(command, 'recover', 'Continue with one copy, because the other two are lost')
+  bucketCommand(command, 'recover', 'Continue with one copy, because the other two are lost')
     .option('--accept-loss', 'although that copy may lack the latest uploads')
     .option('-y, --yes', 'accept the loss without asking again')
 
@@ -85,7 +81,7 @@ async function recover(cli: CliContext, name: string, flags: FlagsOf<typeof reco
   const { service } = await findBucket(session, name)
   if (flags.acceptLoss && !flags.yes && cli.input.isTTY) {
     const question = `${plain(service)} may lose its latest uploads. Make sure that its unreachable machines are off. Continue?`
-    await confirm(cli, question, '--yes')
+    await confirm(cli, question)
   }
   const body = { accept_loss: flags.acceptLoss }
   await session.call('POST /api/buckets/{service}/recover', { params: { service }, body })

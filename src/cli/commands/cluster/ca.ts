@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { IssuedCertificate } from '../../../api/types.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
 import { facts, show, table } from '../../../client/terminal/show.ts'
 import { connect } from '../../../client/session/connect.ts'
@@ -13,7 +13,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const showCaCommand = (command: Command) =>
-  withOutput(withConnection(command.command('show').description('Show the CA fingerprint and issued certificates')))
+  withOutput(subcommand(command, 'show', 'Show the CA fingerprint and issued certificates'))
 
 /** `p2p ca show` */
 async function showCa(cli: CliContext, flags: FlagsOf<typeof showCaCommand>): Promise<void> {

@@ -4,7 +4,7 @@ import { codeOf, type ErrorCode, P2PError, usageError } from '../../../base/erro
 import { isNodeId } from '../../../base/cluster/identity.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput, withReport } from '../../../client/options.ts'
 import { facts, type OutputFormat, show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { checkedUrl } from '../../../client/session/checked-url.ts'
@@ -32,7 +32,7 @@ const STORES: Readonly<Record<ApiCoordinators['store'], string>> = {
 }
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  listCommand(command).action(wrap(listCoordinators))
+  withReport(command).action(wrap(listCoordinators))
   addCommand(command).action(wrap(addCoordinators))
   removeCommand(command).action(wrap(removeCoordinators))
   recoverCommand(command).action(wrap(recoverCoordinator))
@@ -51,10 +51,8 @@ Examples:
   )
 }
 
-const listCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p coordinators` */
-async function listCoordinators(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promise<void> {
+async function listCoordinators(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const view = await connect(cli, flags)
     .then((session) => session.call('GET /api/coordinators'))
     .catch((error: unknown) => viewFromRefusal(cli, flags, error))
@@ -88,11 +86,7 @@ async function stateForExpiredLogin(cli: CliContext, flags: ConnectionFlags): Pr
 }
 
 const addCommand = (command: Command) =>
-  withOutput(
-    withConnection(
-      command.command('add [nodes...]').description('Promote workers to coordinators while the cluster runs'),
-    ),
-  ).option(
+  withOutput(subcommand(command, 'add [nodes...]', 'Promote workers to coordinators while the cluster runs')).option(
     '--voter <node>',
     'a worker that runs etcd for the quorum, but never leads and cannot read the state (repeatable)',
     (node: string, earlier: string[] | undefined) => [...(earlier ?? []), node],
@@ -114,11 +108,7 @@ async function addCoordinators(cli: CliContext, nodes: string[], flags: FlagsOf<
 
 const removeCommand = (command: Command) =>
   withOutput(
-    withConnection(
-      command
-        .command('remove <nodes...>')
-        .description('Demote coordinators to workers, including the leader or a failed one'),
-    ),
+    subcommand(command, 'remove <nodes...>', 'Demote coordinators to workers, including the leader or a failed one'),
   ).option('-y, --yes', 'skip the confirmation prompt')
 
 /** `p2p coordinators remove NODE…` */
@@ -133,7 +123,7 @@ async function removeCoordinators(
     const { coordinators } = await session.call('GET /api/coordinators')
     const remaining = coordinators.map(({ node_id: nodeId }) => nodeId).filter((nodeId) => !nodes.includes(nodeId))
     const question = `Remove ${nodes.join(', ')} from the coordinators? Remaining: ${plain(remaining.join(', ')) || 'none'}.`
-    await confirm(cli, question, '--yes')
+    await confirm(cli, question)
   }
   await change(cli, flags.output, () =>
     session.call('POST /api/coordinators/remove', { body: { nodes }, timeoutMs: CHANGE_MS }),

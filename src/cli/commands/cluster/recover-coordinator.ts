@@ -39,7 +39,7 @@ export async function recoverCoordinator(cli: CliContext, flags: FlagsOf<typeof 
   })
   if (!flags.yes) {
     const question = `Make ${config.nodeId} the only coordinator? Changes that had not reached it are lost, and the other coordinators are revoked.`
-    await confirm(cli, question, '--yes')
+    await confirm(cli, question)
   }
   const unlock = await chooseUnlock(cli, flags, config.storagePath)
   const tools = (await cli.loadNodeRunner()).createStorageTools()

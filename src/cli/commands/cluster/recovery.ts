@@ -4,7 +4,7 @@ import { RECOVERY_WORDS } from '../../../base/cluster/recovery.ts'
 import { RECOVERY_CHOICES } from '../../../deploy/contract/recovery-choice.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withReport } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -13,7 +13,7 @@ import { connect } from '../../../client/session/connect.ts'
 type Generation = NonNullable<ApiRecovery['services']>[number]['in_backup']
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  showRecoveryCommand(command).action(wrap(showRecovery))
+  withReport(command).action(wrap(showRecovery))
   confirmRecoveryCommand(command).action(wrap(confirmRecovery))
   command.addHelpText(
     'after',
@@ -29,17 +29,15 @@ Examples:
   )
 }
 
-const showRecoveryCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p recovery` */
-async function showRecovery(cli: CliContext, flags: FlagsOf<typeof showRecoveryCommand>): Promise<void> {
+async function showRecovery(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   const recovery = await session.call('GET /api/recovery')
   await show(cli, flags.output, recovery, () => textOf(cli, recovery))
 }
 
 const confirmRecoveryCommand = (command: Command) =>
-  withConnection(command.command('confirm').description('Confirm the recovery and restore user access'))
+  subcommand(command, 'confirm', 'Confirm the recovery and restore user access')
     .addOption(
       new Option('--services <which>', 'keep the services running on the nodes, or revert to the backup')
         .choices(RECOVERY_CHOICES)
@@ -67,7 +65,7 @@ async function confirmRecovery(cli: CliContext, flags: FlagsOf<typeof confirmRec
   if (!flags.yes) {
     cli.stderr.write(textOf(cli, recovery))
     const question = `These users regain access. Services are taken from the ${nameOf(services)}, hosts from the ${nameOf(hosts ?? services)}. Continue?`
-    await confirm(cli, question, '--yes')
+    await confirm(cli, question)
   } else if ((hosts ?? services) === 'backup' && recovery.hosts?.length) {
     cli.stderr.write(`These hosts revert to the ${copy}:\n${hostTable(cli, recovery.hosts, copy)}`)
   }

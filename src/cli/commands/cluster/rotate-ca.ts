@@ -3,7 +3,7 @@ import type { CaRotation } from '../../../api/types.ts'
 import { usageError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput, withReport } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { facts, show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -28,7 +28,7 @@ Examples:
 }
 
 const rotateCaCommand = (command: Command) =>
-  withOutput(withConnection(command))
+  withReport(command)
     .option('--issuing', 'rotate only the issuing CA and keep the root')
     .option('--root', 'rotate both the root and the issuing CA')
     .option('-y, --yes', 'skip the confirmation prompt')
@@ -39,7 +39,7 @@ async function rotateCa(cli: CliContext, flags: FlagsOf<typeof rotateCaCommand>)
     throw usageError('Specify either --root (which includes the issuing CA) or --issuing')
   }
   const kind = flags.root ? 'root' : 'issuing'
-  if (!flags.yes) await confirm(cli, `Every node will get a new certificate from a new ${kind} CA. Continue?`, '--yes')
+  if (!flags.yes) await confirm(cli, `Every node will get a new certificate from a new ${kind} CA. Continue?`)
   const session = await connect(cli, flags)
   const rotation = await session.call('POST /api/ca/rotation', { body: { kind } })
   await show(cli, flags.output, rotation, () => describeRotation(cli, rotation))
@@ -47,9 +47,7 @@ async function rotateCa(cli: CliContext, flags: FlagsOf<typeof rotateCaCommand>)
 }
 
 const rotationStatusCommand = (command: Command) =>
-  withOutput(
-    withConnection(command.command('status').description('Show rotation progress and the nodes still pending')),
-  )
+  withOutput(subcommand(command, 'status', 'Show rotation progress and the nodes still pending'))
 
 /** `p2p ca rotate status` */
 async function rotationStatus(cli: CliContext, flags: FlagsOf<typeof rotationStatusCommand>): Promise<void> {
@@ -61,9 +59,7 @@ async function rotationStatus(cli: CliContext, flags: FlagsOf<typeof rotationSta
 }
 
 const finishRotationCommand = (command: Command) =>
-  withOutput(
-    withConnection(command.command('finish').description('Finish the rotation without waiting for pending nodes')),
-  )
+  withOutput(subcommand(command, 'finish', 'Finish the rotation without waiting for pending nodes'))
     .option('--force', 'skip pending nodes; they are disconnected until they fetch a new certificate')
     .option('-y, --yes', 'skip the confirmation prompt')
 
@@ -71,7 +67,7 @@ const finishRotationCommand = (command: Command) =>
 async function finishRotation(cli: CliContext, flags: FlagsOf<typeof finishRotationCommand>): Promise<void> {
   const { force = false } = flags
   const question = 'Pending nodes will be disconnected until they fetch a new certificate. Continue?'
-  if (force && !flags.yes) await confirm(cli, question, '--yes')
+  if (force && !flags.yes) await confirm(cli, question)
   const session = await connect(cli, flags)
   const rotation = await session.call('POST /api/ca/rotation/finish', { body: { force } })
   await show(cli, flags.output, rotation, () => describeRotation(cli, rotation))

@@ -214,7 +214,7 @@ const repairStorageCommand = (command: Command) =>
 
 /** `p2p storage repair --to-seq N` */
 async function repairStorage(cli: CliContext, flags: FlagsOf<typeof repairStorageCommand>): Promise<void> {
-  if (!flags.yes) await confirm(cli, `Everything committed after ${flags.toSeq} will be lost. Continue?`, '--yes')
+  if (!flags.yes) await confirm(cli, `Everything committed after ${flags.toSeq} will be lost. Continue?`)
   const { tools, access } = await open(cli, flags)
   const { entries, sequence } = await tools.repair(access, flags.toSeq)
   cli.stderr.write(`${access.storagePath} now ends at commit ${sequence}, with ${entries} entries\n`)

@@ -11,7 +11,7 @@ import {
 import { plural } from '../../../base/text/plural.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
 import { connect } from '../../../client/session/connect.ts'
@@ -26,7 +26,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const createTokenCommand = (command: Command) =>
-  withOutput(withConnection(command.command('create').description('Create a join token (shown only once)')))
+  withOutput(subcommand(command, 'create', 'Create a join token (shown only once)'))
     .addOption(
       countOption('--uses <count>', 'number of nodes that can join with the token', 1, JOIN_TOKEN.usesMax).default(1),
     )
@@ -71,8 +71,7 @@ ${hint === undefined ? '' : `${hint}\n`}${onBareMachine ?? ''}If p2p is already 
 ${inPowerShell}${forOthers === undefined ? LOOPBACK_ONLY : ''}`)
 }
 
-const listTokensCommand = (command: Command) =>
-  withOutput(withConnection(command.command('list').description('List valid join tokens')))
+const listTokensCommand = (command: Command) => withOutput(subcommand(command, 'list', 'List valid join tokens'))
 
 /** `p2p token list` */
 async function listTokens(cli: CliContext, flags: FlagsOf<typeof listTokensCommand>): Promise<void> {
@@ -93,8 +92,7 @@ async function listTokens(cli: CliContext, flags: FlagsOf<typeof listTokensComma
   )
 }
 
-const revokeTokenCommand = (command: Command) =>
-  withConnection(command.command('revoke <id>').description('Revoke a join token'))
+const revokeTokenCommand = (command: Command) => subcommand(command, 'revoke <id>', 'Revoke a join token')
 
 /** `p2p token revoke ID` */
 async function revokeToken(cli: CliContext, id: string, flags: FlagsOf<typeof revokeTokenCommand>): Promise<void> {

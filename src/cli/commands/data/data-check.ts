@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { findDirectories } from '../../../client/session/backup-directories.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import {
@@ -21,7 +21,7 @@ export function registerCheck(command: Command, wrap: ActionWrapper): void {
 }
 
 const named = (command: Command, name: string, description: string) =>
-  withConnection(command.command(name).argument('[name]').description(description))
+  subcommand(command, name, description).argument('[name]')
 const checkCommand = (command: Command) =>
   withOutput(named(command, 'check', 'Show whether each database, bucket, volume and task queue is safe'))
 const protectCommand = (command: Command) =>
@@ -77,7 +77,7 @@ async function protect(
 
   for (const line of lines) cli.stderr.write(`${plain(line)}\n`)
   // Like a deploy, which would add the same copies, it needs no flag in a script.
-  if (cli.input.isTTY && !flags.yes) await confirm(cli, 'Continue?', '--yes')
+  if (cli.input.isTTY && !flags.yes) await confirm(cli, 'Continue?')
   return (await protectData(cli, session, protection)) ? 0 : 1
 }
 

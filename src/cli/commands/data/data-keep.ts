@@ -48,7 +48,7 @@ async function keepData(cli: CliContext, service: string, flags: FlagsOf<typeof 
 
   cli.stderr.write(text)
   // Scripts have always run this command without a question.
-  if (warnings.length > 0 && cli.input.isTTY && !flags.yes) await confirm(cli, 'Continue?', '--yes')
+  if (warnings.length > 0 && cli.input.isTTY && !flags.yes) await confirm(cli, 'Continue?')
 
   const started = await session.call('POST /api/deployments/{service}/data/keep', request)
   return reportOperation(cli, session, started, flags)

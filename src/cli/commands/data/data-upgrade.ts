@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
@@ -11,12 +11,9 @@ export function registerUpgrade(command: Command, wrap: ActionWrapper): void {
 }
 
 const upgradeCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('upgrade')
-      .arguments('<service> <bundle>')
-      .description('Convert PostgreSQL to the major version that a refused deploy named'),
-  ).option('-y, --yes', 'stop the service without asking')
+  subcommand(command, 'upgrade', 'Convert PostgreSQL to the major version that a refused deploy named')
+    .arguments('<service> <bundle>')
+    .option('-y, --yes', 'stop the service without asking')
 
 /** `p2p data upgrade SERVICE BUNDLE` */
 async function upgrade(
@@ -30,7 +27,6 @@ async function upgrade(
     await confirm(
       cli,
       `${plain(service)} is stopped while its data is dumped and loaded. The old data is kept. Continue?`,
-      '--yes',
     )
   const started = await session.call('POST /api/data/upgrades', { body: { service, artifact } })
   return reportOperation(cli, session, started, { output: 'table' })

@@ -3,7 +3,7 @@ import { CliError, codeOf, DeployError, messageOf } from '../../../base/errors.t
 import { type DataDirection, TRANSFER_EXIT } from '../../../deploy/contract/service-command.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext, Input } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
@@ -47,7 +47,8 @@ Examples:
 }
 
 const transferCommand = (command: Command, name: DataDirection, description: string) =>
-  withConnection(command.command(name).arguments('<service> <file>').description(description))
+  subcommand(command, name, description)
+    .arguments('<service> <file>')
     .option('--node <id>', 'node to use, if the service has data on several nodes')
     .option('--volume <name>', "the data directory that holds this volume of the service's project")
     .option('-y, --yes', 'stop the service without asking')
@@ -65,7 +66,6 @@ async function exportData(cli: CliContext, service: string, path: string, flags:
     await confirm(
       cli,
       `${plain(service)} will be stopped until the export has finished${sharingText(deployment)}. Continue?`,
-      '--yes',
     )
   return exportToFile(cli, service, path, async (onOutput) => {
     const exitCode = await transfer(cli, session, { service, direction: 'export', flags, onOutput })
@@ -80,11 +80,7 @@ async function importData(cli: CliContext, service: string, path: string, flags:
   const { deployment } = await session.call('GET /api/deployments/{service}', { params: { service } })
   if (!flags.yes) {
     const restart = deployment.is_stopped ? '' : ', and the service will be stopped briefly'
-    await confirm(
-      cli,
-      `All data of ${plain(service)} will be replaced${restart}${sharingText(deployment)}. Continue?`,
-      '--yes',
-    )
+    await confirm(cli, `All data of ${plain(service)} will be replaced${restart}${sharingText(deployment)}. Continue?`)
   }
 
   const code = await transfer(cli, session, { service, direction: 'import', flags, input: file.input })

@@ -4,7 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { formatBytes } from '../../../base/binary/bytes.ts'
-import { CliError, messageOf } from '../../../base/errors.ts'
+import { CliError, messageOf, usageError } from '../../../base/errors.ts'
 import type { CliContext, Input } from '../../../client/context.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { INPUT_PART_BYTES_MAX } from '../../../deploy/contract/service-command.ts'
@@ -48,7 +48,7 @@ export async function exportToFile(
 async function createFile(cli: CliContext, name: string): Promise<ExportFile> {
   if (name === '-') return standardOutput(cli)
   const throwFailure = (error: unknown): never => {
-    throw new CliError('P2P_CLI_USAGE', `Cannot write ${name}: ${messageOf(error)}`)
+    throw usageError(`Cannot write ${name}: ${messageOf(error)}`)
   }
   const requested = resolve(cli.workingDirectory, name)
   const path = await realpath(requested).catch(() => requested)
@@ -98,8 +98,7 @@ export async function openImportFile(
   ifDirectory: string,
 ): Promise<{ input: Input } & Disposable> {
   if (name === '-') {
-    if (cli.input.isTTY)
-      throw new CliError('P2P_CLI_USAGE', 'Standard input is a terminal. Pipe the data in, or name a file')
+    if (cli.input.isTTY) throw usageError('Standard input is a terminal. Pipe the data in, or name a file')
     return { input: cli.input, [Symbol.dispose]() {} }
   }
   const path = resolve(cli.workingDirectory, name)
@@ -113,7 +112,7 @@ export async function openImportFile(
 }
 
 function standardOutput({ output }: CliContext): ExportFile {
-  if (output.isTTY) throw new CliError('P2P_CLI_USAGE', 'Standard output is a terminal. Redirect it, or specify a file')
+  if (output.isTTY) throw usageError('Standard output is a terminal. Redirect it, or specify a file')
   let sizeBytes = 0
   return {
     write(bytes) {

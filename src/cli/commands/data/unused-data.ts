@@ -5,7 +5,7 @@ import { DATA_CHANGE_MS_MAX, DATA_LIST_MS_MAX } from '../../../data/contract/tim
 import type { UnusedDirectory } from '../../../data/contract/unused-data.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withReport } from '../../../client/options.ts'
 import { plural } from '../../../base/text/plural.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { show, table } from '../../../client/terminal/show.ts'
@@ -25,12 +25,9 @@ export function registerUnusedData(command: Command, wrap: ActionWrapper): void 
   deleteCommand(command).action(wrap(deleteUnused))
 }
 
-const listCommand = (command: Command) => withOutput(withConnection(command.argument('[service]')))
+const listCommand = (command: Command) => withReport(command.argument('[service]'))
 const dataCommand = (command: Command, name: string, description: string) =>
-  withConnection(command.command(name).arguments('<service> <id>').description(description)).option(
-    '-y, --yes',
-    'skip the confirmation prompt',
-  )
+  subcommand(command, name, description).arguments('<service> <id>').option('-y, --yes', 'skip the confirmation prompt')
 const restoreCommand = (command: Command) =>
   dataCommand(
     command,
@@ -91,7 +88,7 @@ async function restoreUnused(
   const session = await connect(cli, flags)
   if (!flags.yes) {
     const unused = await describeData(cli, session, service, id)
-    await confirm(cli, `${plain(service)} will restart with ${unused}. Its current data is kept. Continue?`, '--yes')
+    await confirm(cli, `${plain(service)} will restart with ${unused}. Its current data is kept. Continue?`)
   }
   await session.call('POST /api/data/{service}/{id}/restore', {
     params: { service, id },
@@ -114,7 +111,7 @@ async function deleteUnused(
   const session = await connect(cli, flags)
   if (id === ALL_SET_ASIDE) return deleteSetAside(cli, session, service, flags)
 
-  if (!flags.yes) await confirm(cli, `Permanently delete ${await describeData(cli, session, service, id)}?`, '--yes')
+  if (!flags.yes) await confirm(cli, `Permanently delete ${await describeData(cli, session, service, id)}?`)
   await deleteOne(cli, session, service, id)
 }
 
@@ -133,7 +130,7 @@ async function deleteSetAside(
 
   const size = formatBytes(sets.reduce((sum, set) => sum + (set.size_bytes ?? 0), 0))
   const question = `Permanently delete the files that ${plural(sets.length, 'instance')} of ${service} left outside their volumes (${size})?`
-  if (!flags.yes) await confirm(cli, question, '--yes')
+  if (!flags.yes) await confirm(cli, question)
   for (const { id } of sets) await deleteOne(cli, session, service, id)
 }
 

@@ -2,14 +2,14 @@ import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { DATA_LIST_MS_MAX } from '../../../data/contract/time-limits.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  volumesCommand(command).action(wrap(volumes))
+  withReport(command).action(wrap(volumes))
   command.addHelpText(
     'after',
     `
@@ -22,10 +22,8 @@ Examples:
   )
 }
 
-const volumesCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p volumes` */
-async function volumes(cli: CliContext, flags: FlagsOf<typeof volumesCommand>): Promise<void> {
+async function volumes(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   // The coordinator's own time limit must pass first, because it then still answers.
   const listed = await session.call('GET /api/volumes', { timeoutMs: DATA_LIST_MS_MAX + 10_000 })

@@ -4,12 +4,13 @@ import type { ApiDeploymentStatus } from '../../../api/types.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
+import type { ActionWrapper, FlagsOf } from '../../../client/options.ts'
 import { facts, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
-import { DATABASE_ARGUMENT, findDatabase } from '../../../client/session/find-database.ts'
+import { findDatabase } from '../../../client/session/find-database.ts'
 import { confirm } from '../../../client/confirm.ts'
+import { databaseCommand } from './database-command.ts'
 
 type Copies = NonNullable<ApiDeploymentStatus['replication']>
 
@@ -23,26 +24,18 @@ export function registerCopies(command: Command, wrap: ActionWrapper): void {
   rebuildCommand(command).action(wrap(rebuild))
 }
 
-const subcommand = (command: Command, name: string, description: string) =>
-  withConnection(
-    command
-      .command(name)
-      .argument(...DATABASE_ARGUMENT)
-      .description(description),
-  )
-
 const switchoverCommand = (command: Command) =>
-  subcommand(command, 'switchover', 'Make a standby the primary, while requests wait')
+  databaseCommand(command, 'switchover', 'Make a standby the primary, while requests wait')
     .option('--to <node>', 'the node of that standby')
     .option('-y, --yes', 'close the open connections without asking')
 
 const failoverCommand = (command: Command) =>
-  subcommand(command, 'failover', 'Promote a standby now, because the primary is down')
+  databaseCommand(command, 'failover', 'Promote a standby now, because the primary is down')
     .option('--accept-loss', 'even if that standby may lack confirmed commits')
     .option('-y, --yes', 'accept the loss without asking again')
 
 const rebuildCommand = (command: Command) =>
-  subcommand(command, 'rebuild', "Set a damaged standby's data aside, and clone the primary again").argument(
+  databaseCommand(command, 'rebuild', "Set a damaged standby's data aside, and clone the primary again").argument(
     '<node>',
     'the node of the standby',
   )
@@ -55,7 +48,6 @@ async function switchover(cli: CliContext, name: string, flags: FlagsOf<typeof s
     await confirm(
       cli,
       `The open connections to ${plain(service)} are closed, and new ones wait for a moment. Continue?`,
-      '--yes',
     )
   await session.call('POST /api/databases/{service}/switchover', { params: { service }, body: { to: flags.to } })
   await followChange(cli, session, service, copies, flags.to)
@@ -68,7 +60,6 @@ async function failover(cli: CliContext, name: string, flags: FlagsOf<typeof fai
     await confirm(
       cli,
       `${plain(service)} may lose confirmed commits. Make sure that its unreachable machines are off. Continue?`,
-      '--yes',
     )
   await session.call('POST /api/databases/{service}/failover', {
     params: { service },

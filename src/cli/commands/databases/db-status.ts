@@ -4,14 +4,15 @@ import { codeOf, messageOf, usageError } from '../../../base/errors.ts'
 import { type SnakeCased, toCamelCase } from '../../../base/json/field-names.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withOutput } from '../../../client/options.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
-import { DATABASE_ARGUMENT, findDatabaseServer } from '../../../client/session/find-database.ts'
+import { findDatabaseServer } from '../../../client/session/find-database.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { type DatabaseActivity, SESSION_ID } from '../../../databases/contract/activity.ts'
 import { activityText } from '../../output/activity-text.ts'
 import { copiesText } from './db-copies.ts'
+import { databaseCommand } from './database-command.ts'
 
 /** The state of the copies matters most while the primary does not respond. */
 const ACTIVITY_MS_MAX = 10_000
@@ -29,24 +30,19 @@ export function registerStatus(command: Command, wrap: ActionWrapper): void {
 
 const statusCommand = (command: Command) =>
   withOutput(
-    withConnection(
-      command
-        .command('status')
-        .argument(...DATABASE_ARGUMENT)
-        .description("Show the copies, and PostgreSQL's locks, sessions, costliest queries and largest tables"),
+    databaseCommand(
+      command,
+      'status',
+      "Show the copies, and PostgreSQL's locks, sessions, costliest queries and largest tables",
     ),
   )
     .option('--all', 'list up to 200 sessions')
     .option('--values', "show the values in the sessions' statements (operators only)")
 
 const killCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('kill')
-      .argument(...DATABASE_ARGUMENT)
-      .argument('<sessions...>', 'IDs from p2p db status')
-      .description('End sessions of PostgreSQL, which rolls their transactions back'),
-  ).option('-y, --yes', 'end them without asking')
+  databaseCommand(command, 'kill', 'End sessions of PostgreSQL, which rolls their transactions back')
+    .argument('<sessions...>', 'IDs from p2p db status')
+    .option('-y, --yes', 'end them without asking')
 
 /** `p2p db status NAME` */
 async function status(cli: CliContext, name: string, flags: FlagsOf<typeof statusCommand>): Promise<void> {
@@ -90,7 +86,7 @@ async function kill(cli: CliContext, name: string, ids: string[], flags: FlagsOf
   const session = await connect(cli, flags)
   const { service } = (await findDatabaseServer(session, name)).deployment
   if (!flags.yes && cli.input.isTTY)
-    await confirm(cli, `This disconnects ${ids.join(', ')}, and rolls uncommitted changes back. Continue?`, '--yes')
+    await confirm(cli, `This disconnects ${ids.join(', ')}, and rolls uncommitted changes back. Continue?`)
 
   for (const id of ids) {
     const params = { service, session: id }

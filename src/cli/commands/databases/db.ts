@@ -1,15 +1,16 @@
 import type { Command } from '@commander-js/extra-typings'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { type ActionWrapper, countOption, type FlagsOf } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
-import { DATABASE_ARGUMENT, findDatabase } from '../../../client/session/find-database.ts'
+import { findDatabase } from '../../../client/session/find-database.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
 import { exportToFile, openImportFile } from '../data/transfer-files.ts'
 import { attachment, followCommand, type StreamOptions } from '../services/follow-command.ts'
 import { registerCopies } from './db-copies.ts'
 import { registerStatus } from './db-status.ts'
+import { databaseCommand } from './database-command.ts'
 
 /** The usual port may belong to a server on the user's machine. */
 const LOCAL_PORT_OFFSET = 10_000
@@ -43,55 +44,33 @@ Examples:
 }
 
 const shellCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('shell')
-      .argument(...DATABASE_ARGUMENT)
-      .argument('[arguments...]', 'for the client, after --')
-      .description("Open the database's own client, signed in as the apps are"),
-  ).option('--admin', "sign in as the server's admin")
+  databaseCommand(command, 'shell', "Open the database's own client, signed in as the apps are")
+    .argument('[arguments...]', 'for the client, after --')
+    .option('--admin', "sign in as the server's admin")
 
 const importCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('import')
-      .argument(...DATABASE_ARGUMENT)
-      .argument('[file]', 'a dump, which may be gzipped, or - for standard input', '-')
-      .description('Replace the contents of the database with a dump, and keep the previous ones'),
-  ).option('-y, --yes', 'replace existing data without asking')
+  databaseCommand(command, 'import', 'Replace the contents of the database with a dump, and keep the previous ones')
+    .argument('[file]', 'a dump, which may be gzipped, or - for standard input', '-')
+    .option('-y, --yes', 'replace existing data without asking')
 
 const exportCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('export')
-      .argument(...DATABASE_ARGUMENT)
-      .argument('[file]', 'gzipped if it ends in .gz, or - for standard output', '-')
-      .description('Save the database as plain SQL or as an RDB file, while it runs'),
-  ).option('--database <name>', 'another database of the same server, such as one that an import has kept')
+  databaseCommand(command, 'export', 'Save the database as plain SQL or as an RDB file, while it runs')
+    .argument('[file]', 'gzipped if it ends in .gz, or - for standard output', '-')
+    .option('--database <name>', 'another database of the same server, such as one that an import has kept')
 
 const rotateCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('rotate')
-      .argument(...DATABASE_ARGUMENT)
-      .description('Change the password of the apps, and restart them'),
-  ).option('-y, --yes', 'restart the apps without asking')
-
-const reindexCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('reindex')
-      .argument(...DATABASE_ARGUMENT)
-      .description("Rebuild PostgreSQL's text indexes after its C library or ICU has changed"),
+  databaseCommand(command, 'rotate', 'Change the password of the apps, and restart them').option(
+    '-y, --yes',
+    'restart the apps without asking',
   )
 
+const reindexCommand = (command: Command) =>
+  databaseCommand(command, 'reindex', "Rebuild PostgreSQL's text indexes after its C library or ICU has changed")
+
 const urlCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('url')
-      .argument(...DATABASE_ARGUMENT)
-      .description('Print the URL, with its password, to use with p2p forward'),
-  ).addOption(countOption('--port <number>', 'the forwarded port (default: the usual port plus 10000)', 1, 65_535))
+  databaseCommand(command, 'url', 'Print the URL, with its password, to use with p2p forward').addOption(
+    countOption('--port <number>', 'the forwarded port (default: the usual port plus 10000)', 1, 65_535),
+  )
 
 /** `p2p db shell NAME` @returns the exit code of the client */
 async function shell(
@@ -130,7 +109,7 @@ async function importDump(
   let replace = flags.yes === true
   if (!replace && cli.input.isTTY && !(await session.call('GET /api/databases/{service}', { params })).is_empty) {
     const change = `The dump replaces the data of ${plain(service)}. The previous data is kept`
-    await confirm(cli, `${change}. ${WRITES_DURING_IMPORT}. Continue?`, '--yes')
+    await confirm(cli, `${change}. ${WRITES_DURING_IMPORT}. Continue?`)
     replace = true
   } else if (replace) cli.stderr.write(`${WRITES_DURING_IMPORT}\n`)
 
@@ -173,11 +152,7 @@ async function rotate(cli: CliContext, name: string, flags: FlagsOf<typeof rotat
   const session = await connect(cli, flags)
   const { service } = await findDatabase(session, name)
   if (!flags.yes && cli.input.isTTY)
-    await confirm(
-      cli,
-      `The apps of ${plain(service)} restart, and other clients need the new password. Continue?`,
-      '--yes',
-    )
+    await confirm(cli, `The apps of ${plain(service)} restart, and other clients need the new password. Continue?`)
   const started = await session.call('POST /api/databases/{service}/rotate', { params: { service } })
   return reportOperation(cli, session, started, { output: 'table' })
 }

@@ -4,7 +4,7 @@ import { versionText } from '../../../deploy/contract/deployment.ts'
 import { commitText } from '../../../deploy/contract/source.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { usageError } from '../../../base/errors.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { ROLLOUT_STYLES } from '../../../deploy/contract/text/rollout-text.ts'
@@ -23,7 +23,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const historyCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('<service>')))
+  withReport(command.argument('<service>'))
     .option('-f, --follow', "follow the latest rollout, or a project's latest operation, until it finishes")
     .addOption(
       new Option(

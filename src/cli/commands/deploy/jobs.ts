@@ -4,7 +4,7 @@ import { usageError } from '../../../base/errors.ts'
 import { strayInstanceText } from '../../../base/services/stray-instance.ts'
 import { reportStart } from '../../deploy/change-service.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput, withReport } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { connect } from '../../../client/session/connect.ts'
@@ -12,14 +12,12 @@ import { connect } from '../../../client/session/connect.ts'
 const RUN_STYLES = { running: 'cyan', succeeded: 'green', failed: 'red' } as const
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  jobsCommand(command).action(wrap(jobs))
+  withReport(command).action(wrap(jobs))
   runJobCommand(command).action(wrap(runJob))
 }
 
-const jobsCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p jobs` */
-async function jobs(cli: CliContext, flags: FlagsOf<typeof jobsCommand>): Promise<void> {
+async function jobs(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   const { deployments } = await session.call('GET /api/deployments')
   const found = deployments.filter(({ deployment }) => deployment.job !== undefined)
@@ -69,7 +67,7 @@ function resultText(run: { state: string; exit?: string } | undefined, leftOut =
 }
 
 const runJobCommand = (command: Command) =>
-  withOutput(withConnection(command.command('run <job>').description('Run a job now and wait for it to finish')))
+  withOutput(subcommand(command, 'run <job>', 'Run a job now and wait for it to finish'))
     .option('--detach', 'do not wait for the job to finish')
     .addHelpText(
       'after',

@@ -34,7 +34,7 @@ async function migrate(cli: CliContext, project: string, flags: FlagsOf<typeof m
 
   const { comparison = [] } = await session.call('GET /api/projects/{project}/migrate', request)
   for (const line of comparisonLines(comparison, styler(cli.stderr, cli.environment))) cli.stderr.write(`${line}\n`)
-  if (takenBack(comparison).length > 0 && !flags.yes) await confirm(cli, 'Migrate anyway?', '--yes')
+  if (takenBack(comparison).length > 0 && !flags.yes) await confirm(cli, 'Migrate anyway?')
 
   const { operation } = await session.call('POST /api/projects/{project}/migrate', request)
   if (operation) return reportOperation(cli, session, operation, flags)

@@ -50,7 +50,7 @@ Examples:
 async function move(cli: CliContext, name: string, node: string, flags: Flags): Promise<number> {
   if (flags.withoutData && !flags.yes) {
     const question = `${plain(name)} will start on ${plain(node)} without its data, as will any service that has to move with it. Continue?`
-    await confirm(cli, question, '--yes')
+    await confirm(cli, question)
   }
   const session = await connect(cli, flags)
   return forServiceOrProject(session, name, {

@@ -3,7 +3,14 @@ import type { ApiOperation } from '../../../api/types.ts'
 import { usageError } from '../../../base/errors.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
+import {
+  type ActionWrapper,
+  type FlagsOf,
+  subcommand,
+  wholeNumber,
+  withOutput,
+  withReport,
+} from '../../../client/options.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { ROLLOUT_STYLES } from '../../../deploy/contract/text/rollout-text.ts'
@@ -21,7 +28,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const operationsCommand = (command: Command) =>
-  withOutput(withConnection(command))
+  withReport(command)
     .addArgument(
       new Argument('[id]', 'show the steps of this operation').argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)),
     )
@@ -85,7 +92,7 @@ function stateText({ state, cancelled_by: cancelledBy }: ApiOperation): string {
 }
 
 const cancelCommand = (command: Command) =>
-  withOutput(withConnection(command.command('cancel').description('Cancel an operation, and undo what it has changed')))
+  withOutput(subcommand(command, 'cancel', 'Cancel an operation, and undo what it has changed'))
     .addArgument(new Argument('<id>', 'the ID from p2p operations').argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)))
     .option('--force', 'if undoing it is stuck: end it, and leave the services and their data as they are')
     .option('-y, --yes', 'do not ask before --force')
@@ -101,7 +108,7 @@ Exit codes: 0 cancelled, 1 it had already ended or something could not be undone
 async function cancel(cli: CliContext, id: number, flags: FlagsOf<typeof cancelCommand>): Promise<number> {
   const { force, yes } = flags
   if (force && !yes && cli.input.isTTY)
-    await confirm(cli, `Operation ${id} will stop where it is, which may leave a restore half done. Continue?`, '--yes')
+    await confirm(cli, `Operation ${id} will stop where it is, which may leave a restore half done. Continue?`)
   const session = await connect(cli, flags)
   const params = { id: String(id) }
   const before = await session.call('GET /api/operations/{id}', { params })

@@ -1,7 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { type ApiOutdatedItem, outdatedItems } from '../../../client/session/outdated-items.ts'
 import { showRows } from '../../../client/terminal/show.ts'
@@ -25,7 +25,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const outdatedCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[projects...]', 'default: all')))
+  withReport(command.argument('[projects...]', 'default: all'))
     .addOption(new Option('--json', 'the same as --output json').implies({ output: 'json' }))
     .option('--cached', 'use the last check instead of asking the registries')
     .addHelpText('after', '\nExamples:\n  p2p outdated\n  p2p outdated shop --json\n')

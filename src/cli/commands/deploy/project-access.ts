@@ -3,7 +3,7 @@ import type { SnakeCased } from '../../../base/json/field-names.ts'
 import { usageError } from '../../../base/errors.ts'
 import { GRANT_ALL } from '../../../base/services/scope.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -11,10 +11,10 @@ import type { AccessStatus } from '../../../deploy/contract/project-access.ts'
 
 export const allowCommand = (command: Command) =>
   withOutput(
-    withConnection(
-      command
-        .command('allow <project> [names...]')
-        .description("Show what a project's code may reach, or let it reach other projects or services"),
+    subcommand(
+      command,
+      'allow <project> [names...]',
+      "Show what a project's code may reach, or let it reach other projects or services",
     ),
   )
     .option('--remove', 'withdraw the grants for these names')

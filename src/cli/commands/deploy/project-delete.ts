@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { CliError, usageError } from '../../../base/errors.ts'
 import { askText, confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type FlagsOf, withConnection } from '../../../client/options.ts'
+import { type FlagsOf, subcommand } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import type { DeletionPlan } from '../../../deploy/contract/project-deletion.ts'
@@ -11,7 +11,7 @@ import type { DeletionPlan } from '../../../deploy/contract/project-deletion.ts'
 const DELETION_MS_MAX = 30 * 60_000
 
 export const deleteCommand = (command: Command) =>
-  withConnection(command.command('delete <name>').description('Delete a project with its secrets, and free its name'))
+  subcommand(command, 'delete <name>', 'Delete a project with its secrets, and free its name')
     .option('--delete-data', 'also delete its volumes and databases; required if it has any')
     .option('--dry-run', 'only show what would be deleted and kept')
     .option('-y, --yes', 'skip the confirmation prompt')

@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError } from '@commander-js/extra-typings'
 import { LIMIT_RANGES } from '../../../base/services/bounds.ts'
 import { amountText, type Resource, RESOURCES } from '../../../deploy/contract/project-limits.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -18,9 +18,7 @@ function limitOf(resource: Resource): (text: string) => number | 'none' {
 }
 
 export const limitCommand = (command: Command) =>
-  withOutput(
-    withConnection(command.command('limit <project>').description("Show a project's use and limits, or change them")),
-  )
+  withOutput(subcommand(command, 'limit <project>', "Show a project's use and limits, or change them"))
     .option('--memory <MB>', 'memory of all its instances, or "none"', limitOf('memoryMb'))
     .option('--cpus <cores>', 'CPU cores of all its instances, or "none"', limitOf('cpus'))
     .option('--instances <count>', 'number of instances, or "none"', limitOf('instances'))

@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import type { ApiProject } from '../../../api/types.ts'
 import { commitText, revisionText } from '../../../deploy/contract/source.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withReport } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { STATUS_STYLES } from '../../../client/terminal/status-style.ts'
@@ -16,15 +16,13 @@ import { limit, limitCommand } from './project-limits.ts'
 export function register(command: Command, wrap: ActionWrapper): void {
   createCommand(command).action(wrap(create))
   deleteCommand(command).action(wrap(deleteProject))
-  projectsCommand(command).action(wrap(projects))
+  withReport(command).action(wrap(projects))
   limitCommand(command).action(wrap(limit))
   allowCommand(command).action(wrap(allow))
 }
 
-const projectsCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p projects` */
-async function projects(cli: CliContext, flags: FlagsOf<typeof projectsCommand>): Promise<void> {
+async function projects(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   const [response, services] = await Promise.all([session.call('GET /api/projects'), allServices(session)])
   const statusOf = (project: ApiProject): string =>
@@ -59,7 +57,7 @@ async function projects(cli: CliContext, flags: FlagsOf<typeof projectsCommand>)
 }
 
 const createCommand = (command: Command) =>
-  withConnection(command.command('create <name>').description('Create a project that you own, if an admin lets you'))
+  subcommand(command, 'create <name>', 'Create a project that you own, if an admin lets you')
 
 /** `p2p projects create NAME` */
 async function create(cli: CliContext, name: string, flags: FlagsOf<typeof createCommand>): Promise<void> {

@@ -44,7 +44,7 @@ async function removeProject(
         ? `. The next push deploys it again if it changes the project, unless you also run: p2p repos remove ${name}`
         : ''
   const stays = `Its volumes and secrets are kept for the next deploy${returns}`
-  if (!yes) await confirm(cli, `The project ${name} will be removed: ${parts}. ${stays}. Continue?`, '--yes')
+  if (!yes) await confirm(cli, `The project ${name} will be removed: ${parts}. ${stays}. Continue?`)
   await session.call('DELETE /api/projects/{project}', {
     params: { project: name },
     timeoutMs: PREPARATION_MS_MAX + services.length * STOP_MS_MAX,
@@ -63,7 +63,7 @@ async function removeService(
   if (note !== undefined) cli.stderr.write(`${plain(note)}\n`)
   const stays = data ? `. Its data stays on ${data.node_ids.map(plain).join(', ')}` : ''
   if (!flags.yes)
-    await confirm(cli, `${service} will be stopped on all nodes and its history deleted${stays}. Continue?`, '--yes')
+    await confirm(cli, `${service} will be stopped on all nodes and its history deleted${stays}. Continue?`)
   await session.call('DELETE /api/deployments/{service}', { params: { service } })
   cli.stderr.write(`Removed: ${service}${stays}\n`)
 }

@@ -121,5 +121,5 @@ async function rollBackProject(
 }
 
 async function ask(cli: CliContext, { yes }: Flags, isRequired = false): Promise<void> {
-  if ((cli.input.isTTY || isRequired) && !yes) await confirm(cli, 'Roll back anyway?', '--yes')
+  if ((cli.input.isTTY || isRequired) && !yes) await confirm(cli, 'Roll back anyway?')
 }

@@ -3,7 +3,7 @@ import { usageError } from '../../../base/errors.ts'
 import { isMaskable, MASKED_CHARACTERS_MIN } from '../../../base/secrets/secret-forms.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { readEnvFile } from '../../../project-file/service/env-file.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
@@ -18,10 +18,10 @@ export function registerImport(command: Command, wrap: ActionWrapper): void {
 
 const importCommand = (command: Command) =>
   withOutput(
-    withConnection(
-      command
-        .command('import <project> <file>')
-        .description('Store each variable of an env file as the secret PROJECT/NAME ("-" reads stdin)'),
+    subcommand(
+      command,
+      'import <project> <file>',
+      'Store each variable of an env file as the secret PROJECT/NAME ("-" reads stdin)',
     ).option('--compose', 'expand $NAME and $$ with Docker Compose, for a Compose file that is deployed on push'),
   )
 

@@ -1,9 +1,9 @@
-import { type Command, Option } from '@commander-js/extra-typings'
+import type { Command } from '@commander-js/extra-typings'
 import { usageError } from '../../../base/errors.ts'
 import { isMaskable, MASKED_CHARACTERS_MIN } from '../../../base/secrets/secret-forms.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, descriptorOption, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
@@ -35,11 +35,7 @@ Examples:
 }
 
 const listSecretsCommand = (command: Command) =>
-  withOutput(
-    withConnection(
-      command.command('list').description('List secrets and the services that use them (never shows values)'),
-    ),
-  )
+  withOutput(subcommand(command, 'list', 'List secrets and the services that use them (never shows values)'))
 
 /** `p2p secrets list` */
 async function listSecrets(cli: CliContext, flags: FlagsOf<typeof listSecretsCommand>): Promise<void> {
@@ -61,12 +57,8 @@ async function listSecrets(cli: CliContext, flags: FlagsOf<typeof listSecretsCom
 }
 
 const setSecretCommand = (command: Command) =>
-  withConnection(command.command('set <name>').description('Create or update a secret from a prompt or stdin'))
-    .addOption(
-      new Option('--value-fd <descriptor>', 'read the value from this open file descriptor').argParser(
-        wholeNumber(0, 1_023),
-      ),
-    )
+  subcommand(command, 'set <name>', 'Create or update a secret from a prompt or stdin')
+    .addOption(descriptorOption('--value-fd <descriptor>', 'read the value from this open file descriptor'))
     .option('--keep-newline', 'keep the final newline of piped input, which an SSH key needs')
 
 /** `p2p secrets set NAME`: the value comes from a prompt, the standard input or a file descriptor, never from an argument. */
@@ -89,14 +81,14 @@ async function setSecret(cli: CliContext, name: string, flags: FlagsOf<typeof se
 }
 
 const deleteSecretCommand = (command: Command) =>
-  withConnection(command.command('delete <name>').description('Delete a secret that no service uses')).option(
+  subcommand(command, 'delete <name>', 'Delete a secret that no service uses').option(
     '-y, --yes',
     'skip the confirmation prompt',
   )
 
 /** `p2p secrets delete NAME` */
 async function deleteSecret(cli: CliContext, name: string, flags: FlagsOf<typeof deleteSecretCommand>): Promise<void> {
-  if (!flags.yes) await confirm(cli, `Secret ${name} will be permanently deleted. Continue?`, '--yes')
+  if (!flags.yes) await confirm(cli, `Secret ${name} will be permanently deleted. Continue?`)
   const session = await connect(cli, flags)
   await session.call('DELETE /api/secrets/{name}', { params: { name } })
   cli.stderr.write(`Deleted: ${plain(name)}\n`)

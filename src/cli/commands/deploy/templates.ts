@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { codeOf } from '../../../base/errors.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withReport } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -18,7 +18,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const listCommand = (command: Command) =>
-  withOutput(withConnection(command)).addHelpText(
+  withReport(command).addHelpText(
     'after',
     '\nExamples:\n  p2p templates\n  p2p init blog --template wordpress\n  p2p templates connect https://github.com/Dokploy/templates.git\n',
   )
@@ -50,10 +50,10 @@ async function list(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promis
 }
 
 const connectCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('connect <repository>')
-      .description("Connect or update the catalogue: a public git repository in Dokploy's format"),
+  subcommand(
+    command,
+    'connect <repository>',
+    "Connect or update the catalogue: a public git repository in Dokploy's format",
   ).option('--commit <hash>', 'pin this commit instead of the current head')
 
 /** `p2p templates connect URL` */
@@ -68,8 +68,7 @@ async function connectCatalogue(cli: CliContext, url: string, flags: FlagsOf<typ
   )
 }
 
-const disconnectCommand = (command: Command) =>
-  withConnection(command.command('disconnect').description('Disconnect the catalogue'))
+const disconnectCommand = (command: Command) => subcommand(command, 'disconnect', 'Disconnect the catalogue')
 
 /** `p2p templates disconnect` */
 async function disconnectCatalogue(cli: CliContext, flags: FlagsOf<typeof disconnectCommand>): Promise<void> {

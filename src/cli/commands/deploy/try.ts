@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-
 import { usageError } from '../../../base/errors.ts'
 import { DAY_MS } from '../../../base/time.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import { projectFileOf } from '../../../project-file/project/read-project.ts'
 import { TEST_DEADLINE_MS } from '../../../pushes/contract/rehearsals.ts'
@@ -12,7 +12,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const tryCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[folder]')))
+  withReport(command.argument('[folder]'))
     .option('--keep', 'keep it running until Ctrl-C, to look at it')
     .option('--from-running', 'start from the running revision, as a deploy with "rehearse: true" does')
     .addOption(new Option('--intended', 'accept that pages no longer show the old data').implies({ fromRunning: true }))

@@ -65,5 +65,5 @@ async function review(cli: CliContext, { revision, plan, prunes }: Preview, flag
 
   await confirmPlans(cli, services, flags)
   const needsConsent = plan.needs_consent || restored.length > 0 || (prunes && unlisted.length > 0)
-  if (needsConsent && cli.input.isTTY && !flags.yes) await confirm(cli, 'Undo it anyway?', '--yes')
+  if (needsConsent && cli.input.isTTY && !flags.yes) await confirm(cli, 'Undo it anyway?')
 }

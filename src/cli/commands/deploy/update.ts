@@ -4,7 +4,7 @@ import { toSnakeCase } from '../../../base/json/field-names.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { createTemporaryFolder } from '../../../client/temporary-folder.ts'
 import { withInterruption } from '../../../client/interruption.ts'
-import { type ActionWrapper, type FlagsOf, INTENDED_HELP, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, INTENDED_HELP, withReport } from '../../../client/options.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
 import { reportOperation } from '../../../client/session/follow/follow-operation.ts'
@@ -48,7 +48,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const updateCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[projects...]', 'default: all that you may deploy')))
+  withReport(command.argument('[projects...]', 'default: all that you may deploy'))
     .option('--dry-run', 'show the plans, and change no project')
     .option('--intended', INTENDED_HELP)
     .option('-y, --yes', "answer the plans' questions with yes")

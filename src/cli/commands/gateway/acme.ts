@@ -8,7 +8,7 @@ import {
   collect,
   countOption,
   type FlagsOf,
-  withConnection,
+  subcommand,
   withOutput,
 } from '../../../client/options.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
@@ -22,11 +22,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const createAcmeCredentialCommand = (command: Command) =>
-  withOutput(
-    withConnection(
-      command.command('create <label>').description('Create an ACME credential (its key is shown only once)'),
-    ),
-  )
+  withOutput(subcommand(command, 'create <label>', 'Create an ACME credential (its key is shown only once)'))
     .option('--name <name>', 'allowed name: a hostname, *.DOMAIN or an IP address (repeatable)', collect)
     .addOption(
       countOption(
@@ -89,7 +85,7 @@ function exampleName([first = 'www.example.internal']: readonly string[]): strin
 }
 
 const listAcmeCredentialsCommand = (command: Command) =>
-  withOutput(withConnection(command.command('list').description('List ACME credentials')))
+  withOutput(subcommand(command, 'list', 'List ACME credentials'))
 
 /** `p2p acme list` */
 async function listAcmeCredentials(cli: CliContext, flags: FlagsOf<typeof listAcmeCredentialsCommand>): Promise<void> {
@@ -111,7 +107,7 @@ async function listAcmeCredentials(cli: CliContext, flags: FlagsOf<typeof listAc
 }
 
 const revokeAcmeCredentialCommand = (command: Command) =>
-  withConnection(command.command('revoke <kid>').description('Revoke a credential and the accounts registered with it'))
+  subcommand(command, 'revoke <kid>', 'Revoke a credential and the accounts registered with it')
 
 /** `p2p acme revoke KID` */
 async function revokeAcmeCredential(

@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withReport } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -8,16 +8,14 @@ import { readTextFile } from '../../../client/read-text-file.ts'
 import { connect } from '../../../client/session/connect.ts'
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  listCertsCommand(command).action(wrap(listCerts))
+  withReport(command).action(wrap(listCerts))
   addCertCommand(command).action(wrap(addCert))
   renewCertCommand(command).action(wrap(renewCert))
   removeCertCommand(command).action(wrap(removeCert))
 }
 
-const listCertsCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p certs`: lists the certificates issued for hosts and those uploaded by users. */
-async function listCerts(cli: CliContext, flags: FlagsOf<typeof listCertsCommand>): Promise<void> {
+async function listCerts(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   const [{ hosts }, { certificates }] = await Promise.all([
     session.call('GET /api/hosts'),
@@ -57,7 +55,7 @@ async function listCerts(cli: CliContext, flags: FlagsOf<typeof listCertsCommand
 }
 
 const addCertCommand = (command: Command) =>
-  withConnection(command.command('add').description('Upload a custom certificate and use it for all matching hosts'))
+  subcommand(command, 'add', 'Upload a custom certificate and use it for all matching hosts')
     .requiredOption('--cert <file>', 'certificate and chain (PEM)')
     .requiredOption('--key <file>', 'private key (PEM)')
     .addHelpText(
@@ -81,8 +79,7 @@ async function addCert(cli: CliContext, { cert, key, ...flags }: FlagsOf<typeof 
   if (added.warning !== undefined) cli.stderr.write(`Warning: ${plain(added.warning)}\n`)
 }
 
-const removeCertCommand = (command: Command) =>
-  withConnection(command.command('remove <name>').description('Remove a custom certificate'))
+const removeCertCommand = (command: Command) => subcommand(command, 'remove <name>', 'Remove a custom certificate')
 
 /** `p2p certs remove NAME` */
 async function removeCert(cli: CliContext, name: string, flags: FlagsOf<typeof removeCertCommand>): Promise<void> {
@@ -92,7 +89,7 @@ async function removeCert(cli: CliContext, name: string, flags: FlagsOf<typeof r
 }
 
 const renewCertCommand = (command: Command) =>
-  withConnection(command.command('renew <name>').description('Order a new certificate from the public CA now'))
+  subcommand(command, 'renew <name>', 'Order a new certificate from the public CA now')
 
 /** `p2p certs renew NAME` */
 async function renewCert(cli: CliContext, name: string, flags: FlagsOf<typeof renewCertCommand>): Promise<void> {

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiHostFindings } from '../../../api/types.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
@@ -13,11 +13,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const checkHostsCommand = (command: Command) =>
-  withOutput(
-    withConnection(
-      command.command('check [host]').description('Check that a host is reachable by clients (default: all hosts)'),
-    ),
-  )
+  withOutput(subcommand(command, 'check [host]', 'Check that a host is reachable by clients (default: all hosts)'))
 
 /** `p2p hosts check [HOST]`. @returns 1 if any check fails */
 async function checkHosts(

@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { usageError } from '../../../base/errors.ts'
 import { parseDefaultDomain } from '../../../base/net/default-host.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { domainAdvice } from '../../../client/session/host-advice.ts'
 import { show } from '../../../client/terminal/show.ts'
@@ -13,11 +13,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const defaultCommand = (command: Command) =>
-  withOutput(
-    withConnection(
-      command.command('default [domain]').description('Show or set the domain in which new projects get a host'),
-    ),
-  )
+  withOutput(subcommand(command, 'default [domain]', 'Show or set the domain in which new projects get a host'))
     .option('--remove', 'remove the default domain; existing hosts stay')
     .addHelpText('after', '\nExamples:\n  p2p hosts default apps.example\n  p2p hosts default --remove\n')
 

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { showRows } from '../../../client/terminal/show.ts'
@@ -14,11 +14,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const grantCommand = (command: Command) =>
-  withConnection(
-    command
-      .command('grant <domain>')
-      .description("Let a project's members, tokens and pushes add hosts at and below a domain"),
-  )
+  subcommand(command, 'grant <domain>', "Let a project's members, tokens and pushes add hosts at and below a domain")
     .requiredOption('--project <name>', 'the project that gets the domain')
     .addHelpText('after', '\nExample:\n  p2p hosts grant shop.example --project shop\n')
 
@@ -37,7 +33,7 @@ async function grantDomain(cli: CliContext, typed: string, flags: FlagsOf<typeof
 }
 
 const listCommand = (command: Command) =>
-  withOutput(withConnection(command.command('grants').description('List the domains that are granted to projects')))
+  withOutput(subcommand(command, 'grants', 'List the domains that are granted to projects'))
 
 /** `p2p hosts grants` */
 async function listGrants(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promise<void> {
@@ -57,9 +53,10 @@ async function listGrants(cli: CliContext, flags: FlagsOf<typeof listCommand>): 
 }
 
 const revokeCommand = (command: Command) =>
-  withConnection(
-    command.command('revoke <domain>').description("Revoke a project's domain; its hosts stay"),
-  ).requiredOption('--project <name>', 'the project that loses the domain')
+  subcommand(command, 'revoke <domain>', "Revoke a project's domain; its hosts stay").requiredOption(
+    '--project <name>',
+    'the project that loses the domain',
+  )
 
 /** `p2p hosts revoke DOMAIN` */
 async function revokeDomain(cli: CliContext, domain: string, flags: FlagsOf<typeof revokeCommand>): Promise<void> {

@@ -5,9 +5,9 @@ import {
   type ActionWrapper,
   collectList,
   type FlagsOf,
+  subcommand,
   wholeNumber,
-  withConnection,
-  withOutput,
+  withReport,
 } from '../../../client/options.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -23,15 +23,13 @@ function port<Usage extends string>(flag: Usage, description: string) {
 }
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  listGatewaysCommand(command).action(wrap(listGateways))
+  withReport(command).action(wrap(listGateways))
   addGatewaysCommand(command).action(wrap(addGateways))
   removeGatewaysCommand(command).action(wrap(removeGateways))
 }
 
-const listGatewaysCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p gateways` */
-async function listGateways(cli: CliContext, flags: FlagsOf<typeof listGatewaysCommand>): Promise<void> {
+async function listGateways(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   const { gateways, former = [] } = await session.call('GET /api/gateways')
   await showRows(
@@ -64,7 +62,7 @@ function stateText({ state, problem, plan_state: plan, withdrawal }: ApiGateway)
 }
 
 const addGatewaysCommand = (command: Command) =>
-  withConnection(command.command('add <node...>').description('Make nodes accept external HTTP and HTTPS requests'))
+  subcommand(command, 'add <node...>', 'Make nodes accept external HTTP and HTTPS requests')
     .addOption(port('--http-port <port>', 'HTTP port (default: 80)'))
     .addOption(port('--https-port <port>', 'HTTPS port (default: 443)'))
     .option(
@@ -145,7 +143,7 @@ async function waitUntilSettled(cli: CliContext, session: Session, gateway: ApiG
 }
 
 const removeGatewaysCommand = (command: Command) =>
-  withConnection(command.command('remove <node...>').description('Stop nodes from accepting external requests'))
+  subcommand(command, 'remove <node...>', 'Stop nodes from accepting external requests')
 
 /** `p2p gateways remove NODE…` */
 async function removeGateways(

@@ -9,10 +9,10 @@ import {
   type ActionWrapper,
   byteCount,
   collectList,
+  descriptorOption,
   type FlagsOf,
-  wholeNumber,
-  withConnection,
-  withOutput,
+  subcommand,
+  withReport,
 } from '../../../client/options.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
@@ -46,7 +46,7 @@ function collectHeader(text: string, earlier: string[] | false | undefined): str
 }
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  listHostsCommand(command).action(wrap(listHosts))
+  withReport(command).action(wrap(listHosts))
   setHostCommand(command).action(wrap(setHost))
   registerDefault(command, wrap)
   registerGrants(command, wrap)
@@ -56,10 +56,8 @@ export function register(command: Command, wrap: ActionWrapper): void {
   removeHostCommand(command).action(wrap(removeHost))
 }
 
-const listHostsCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p hosts` */
-async function listHosts(cli: CliContext, flags: FlagsOf<typeof listHostsCommand>): Promise<void> {
+async function listHosts(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const session = await connect(cli, flags)
   const { hosts } = await session.call('GET /api/hosts')
   await showRows(
@@ -139,7 +137,7 @@ function certificateText({ certificate }: ApiHost, nowMs: number): string | unde
 }
 
 const setHostCommand = (command: Command) =>
-  withConnection(command.command('set <host>').description('Route a hostname to a service, or redirect it to a URL'))
+  subcommand(command, 'set <host>', 'Route a hostname to a service, or redirect it to a URL')
     .option('--service <name>', 'service to route requests to')
     .option('--redirect <url>', 'redirect clients to this URL instead')
     .option('--project <name>', 'with --redirect: the project whose owners manage it')
@@ -152,11 +150,7 @@ const setHostCommand = (command: Command) =>
     )
     .option('--password', 'require a password (prompted for, or read from stdin)')
     .option('--no-password', 'remove the password')
-    .addOption(
-      new Option('--password-fd <descriptor>', 'read the password from this open file descriptor').argParser(
-        wholeNumber(0, 1_023),
-      ),
-    )
+    .addOption(descriptorOption('--password-fd <descriptor>', 'read the password from this open file descriptor'))
     .option(
       '--allow <range>',
       'only accept clients from this address or CIDR range (repeatable; replaces the list)',
@@ -274,7 +268,7 @@ async function passwordOf(
 }
 
 const pauseHostCommand = (command: Command) =>
-  withConnection(command.command('pause <host>').description('Serve a maintenance page (503) for a host')).option(
+  subcommand(command, 'pause <host>', 'Serve a maintenance page (503) for a host').option(
     '--page <file>',
     'custom maintenance page (a single HTML file)',
   )
@@ -293,8 +287,7 @@ async function pauseHost(
   await reportGateways(cli, session)
 }
 
-const resumeHostCommand = (command: Command) =>
-  withConnection(command.command('resume <host>').description('Resume a paused host'))
+const resumeHostCommand = (command: Command) => subcommand(command, 'resume <host>', 'Resume a paused host')
 
 /** `p2p hosts resume HOST` */
 async function resumeHost(cli: CliContext, name: string, flags: FlagsOf<typeof resumeHostCommand>): Promise<void> {
@@ -309,8 +302,7 @@ async function resumeHost(cli: CliContext, name: string, flags: FlagsOf<typeof r
   await reportGateways(cli, session)
 }
 
-const removeHostCommand = (command: Command) =>
-  withConnection(command.command('remove <host>').description('Remove a host'))
+const removeHostCommand = (command: Command) => subcommand(command, 'remove <host>', 'Remove a host')
 
 /** `p2p hosts remove HOST` */
 async function removeHost(cli: CliContext, name: string, flags: FlagsOf<typeof removeHostCommand>): Promise<void> {

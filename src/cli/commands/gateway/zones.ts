@@ -9,8 +9,8 @@ import {
   countOption,
   type FlagsOf,
   optionSet,
-  withConnection,
-  withOutput,
+  subcommand,
+  withReport,
 } from '../../../client/options.ts'
 import { show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -23,7 +23,7 @@ const POLL_MS = 1_000
 const POLLS_MAX = 15
 
 export function register(command: Command, wrap: ActionWrapper): void {
-  listCommand(command).action(wrap(listZones))
+  withReport(command).action(wrap(listZones))
   addCommand(command).action(wrap(addZone))
   adoptCommand(command).action(wrap(adoptName))
   approveCommand(command).action(wrap(approveChange))
@@ -34,10 +34,8 @@ const withConfirmation = optionSet((command) =>
   command.option('-y, --yes', 'do not ask for confirmation').option('--dry-run', 'only show what would change'),
 )
 
-const listCommand = (command: Command) => withOutput(withConnection(command))
-
 /** `p2p zones` */
-async function listZones(cli: CliContext, flags: FlagsOf<typeof listCommand>): Promise<void> {
+async function listZones(cli: CliContext, flags: FlagsOf<typeof withReport>): Promise<void> {
   const { zones } = await (await connect(cli, flags)).call('GET /api/zones')
   if (zones.length === 0 && flags.output === 'table')
     cli.stderr.write('No DNS zones. To connect one, see "p2p zones add --help"\n')
@@ -73,10 +71,10 @@ function zoneText(cli: CliContext, zone: Zone): string {
 
 const addCommand = (command: Command) =>
   withConfirmation(
-    withConnection(
-      command
-        .command('add <zone>')
-        .description("Let the cluster manage its hosts' records in a DNS zone, or replace the zone's settings"),
+    subcommand(
+      command,
+      'add <zone>',
+      "Let the cluster manage its hosts' records in a DNS zone, or replace the zone's settings",
     ),
   )
     .addOption(new Option('--cloudflare', 'the zone is at Cloudflare').conflicts(['rfc2136', 'script']))
@@ -142,11 +140,7 @@ async function addZone(cli: CliContext, name: string, flags: FlagsOf<typeof addC
 
 const adoptCommand = (command: Command) =>
   withConfirmation(
-    withConnection(
-      command
-        .command('adopt <host>')
-        .description("Replace a host's existing A, AAAA or CNAME records with the cluster's"),
-    ),
+    subcommand(command, 'adopt <host>', "Replace a host's existing A, AAAA or CNAME records with the cluster's"),
   )
 
 /** `p2p zones adopt HOST` */
@@ -161,10 +155,10 @@ async function adoptName(cli: CliContext, host: string, flags: FlagsOf<typeof ad
 
 const approveCommand = (command: Command) =>
   withConfirmation(
-    withConnection(
-      command
-        .command('approve <name>')
-        .description("Add or remove a name's records although that changes what other names resolve to"),
+    subcommand(
+      command,
+      'approve <name>',
+      "Add or remove a name's records although that changes what other names resolve to",
     ),
   )
 
@@ -184,9 +178,7 @@ function approvalOf({ digest }: ZonePlan): { digest?: string } {
 }
 
 const removeCommand = (command: Command) =>
-  withConnection(
-    command.command('remove <zone>').description("Disconnect a zone, and leave the hosts' records as they are"),
-  )
+  subcommand(command, 'remove <zone>', "Disconnect a zone, and leave the hosts' records as they are")
 
 /** `p2p zones remove ZONE` */
 async function removeZone(cli: CliContext, zone: string, flags: FlagsOf<typeof removeCommand>): Promise<void> {
@@ -216,7 +208,7 @@ async function isAccepted(
   )
   cli.stderr.write(textOf(warnings, 'warning: '))
   if (flags.dryRun) return false
-  if (!flags.yes) await confirm(cli, question, '--yes')
+  if (!flags.yes) await confirm(cli, question)
   return true
 }
 

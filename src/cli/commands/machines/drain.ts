@@ -37,12 +37,12 @@ async function drain(cli: CliContext, node: string, flags: FlagsOf<typeof drainC
   const session = await connect(cli, flags)
   // Failing to list gateways must not abort the drain.
   const gateway = await gatewayEffect(session, node).catch(() => undefined)
-  if (gateway?.isOutage && !flags.yes) await confirm(cli, `${gateway.text}. Continue?`, '--yes')
+  if (gateway?.isOutage && !flags.yes) await confirm(cli, `${gateway.text}. Continue?`)
   else if (gateway) cli.stderr.write(`${gateway.text}\n`)
   // If nobody can be asked, the operation names the tables.
   const asks = !flags.yes && cli.input.isTTY
   if (asks && (await warnOfSwitchovers(cli, session, ({ replication }) => replication?.copies[0]?.node_id === node)))
-    await confirm(cli, 'Continue?', '--yes')
+    await confirm(cli, 'Continue?')
   const query = flags.keepData ? { keep_data: 'true' as const } : {}
   const { operation } = await session.call('POST /api/nodes/{id}/drain', { params: { id: node }, query })
   const undo = `To undo: p2p undrain ${plain(node)}`

@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import type { GossipStatsResult } from '../../../node/index.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
 import { facts, show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -14,7 +14,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const gossipCommand = (command: Command) =>
-  withOutput(withConnection(command)).option(
+  withReport(command).option(
     '--node <target>',
     'node to inspect: a node ID, "coordinator", "worker", or "remote" for any other node (default: the connected node)',
   )

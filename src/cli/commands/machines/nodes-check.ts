@@ -1,16 +1,14 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { NodeLoss } from '../../../machines/contract/node-check.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { facts, show, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { type Column, NAME } from '../../../client/terminal/table.ts'
 import { connect } from '../../../client/session/connect.ts'
 
 export const checkNodesCommand = (command: Command) =>
-  withOutput(
-    withConnection(command.command('check').description('Show what the loss of each node would do, and the fix')),
-  )
+  withOutput(subcommand(command, 'check', 'Show what the loss of each node would do, and the fix'))
 
 /** One line of the table. A node gets as many as its longest list needs, so that no name is cut off. */
 type Line = readonly string[]

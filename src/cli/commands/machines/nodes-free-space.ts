@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type FlagsOf, withConnection } from '../../../client/options.ts'
+import { type FlagsOf, subcommand } from '../../../client/options.ts'
 import { callMethod } from '../../../client/session/call-method.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -13,9 +13,7 @@ interface FreedSpace {
 }
 
 export const freeSpaceCommand = (command: Command) =>
-  withConnection(
-    command.command('free-space <id>').description("Release a full disk's reserve, and delete its build caches"),
-  )
+  subcommand(command, 'free-space <id>', "Release a full disk's reserve, and delete its build caches")
 
 /** `p2p nodes free-space ID` */
 export async function freeSpace(cli: CliContext, node: string, flags: FlagsOf<typeof freeSpaceCommand>): Promise<void> {

@@ -2,7 +2,7 @@ import type { Command } from '@commander-js/extra-typings'
 import { usageError } from '../../../base/errors.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, collect, type FlagsOf, withConnection } from '../../../client/options.ts'
+import { type ActionWrapper, collect, type FlagsOf, subcommand } from '../../../client/options.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect } from '../../../client/session/connect.ts'
 
@@ -11,7 +11,7 @@ export function registerReboot(command: Command, wrap: ActionWrapper): void {
 }
 
 const rebootCommand = (command: Command) =>
-  withConnection(command.command('reboot [nodes...]').description('Reboot machines over SSH, one at a time'))
+  subcommand(command, 'reboot [nodes...]', 'Reboot machines over SSH, one at a time')
     .option('--all', 'reboot every machine')
     .option(
       '--ssh <node=destination>',

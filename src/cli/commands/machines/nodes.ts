@@ -4,7 +4,7 @@ import { type CliError, usageError } from '../../../base/errors.ts'
 import { plural } from '../../../base/text/plural.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withOutput, withReport } from '../../../client/options.ts'
 import { nodeColumns } from '../../output/node-table.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { showRows } from '../../../client/terminal/show.ts'
@@ -46,7 +46,7 @@ Examples:
 }
 
 const listNodesCommand = (command: Command) =>
-  withOutput(withConnection(command))
+  withReport(command)
     .option('-w, --watch', 'watch for changes until Ctrl-C (one per line with --output json)')
     .option('--all', 'also list the built-in services')
 
@@ -62,7 +62,7 @@ async function listNodes(cli: CliContext, flags: ListFlags): Promise<void> {
 }
 
 const listPendingCommand = (command: Command) =>
-  withOutput(withConnection(command.command('pending').description('List nodes waiting for approval')))
+  withOutput(subcommand(command, 'pending', 'List nodes waiting for approval'))
 
 /** `p2p nodes pending` */
 async function listPending(cli: CliContext, flags: FlagsOf<typeof listPendingCommand>): Promise<void> {
@@ -89,7 +89,7 @@ async function pendingNodes(session: Session): Promise<ApiPendingNode[]> {
 const FINGERPRINT_DIGITS_MIN = 16
 
 const approveNodeCommand = (command: Command) =>
-  withConnection(command.command('approve <id>').description('Approve a pending node')).option(
+  subcommand(command, 'approve <id>', 'Approve a pending node').option(
     '--fingerprint <hex>',
     "the node's key fingerprint, at least the first 16 digits (prompts if omitted)",
   )
@@ -140,8 +140,7 @@ function normalFingerprint(text: string): string {
   throw usageError(`--fingerprint must be ${FINGERPRINT_DIGITS_MIN} to 64 hexadecimal digits`)
 }
 
-const rejectNodeCommand = (command: Command) =>
-  withConnection(command.command('reject <id>').description('Reject a pending node'))
+const rejectNodeCommand = (command: Command) => subcommand(command, 'reject <id>', 'Reject a pending node')
 
 /** `p2p nodes reject ID` */
 async function rejectNode(cli: CliContext, id: string, flags: FlagsOf<typeof rejectNodeCommand>): Promise<void> {
@@ -151,16 +150,17 @@ async function rejectNode(cli: CliContext, id: string, flags: FlagsOf<typeof rej
 }
 
 const revokeNodeCommand = (command: Command) =>
-  withConnection(
-    command.command('revoke <id>').description('Revoke all certificates of a node, disconnecting it within seconds'),
-  ).option('-y, --yes', 'skip the confirmation prompt')
+  subcommand(command, 'revoke <id>', 'Revoke all certificates of a node, disconnecting it within seconds').option(
+    '-y, --yes',
+    'skip the confirmation prompt',
+  )
 
 /** `p2p nodes revoke ID` */
 async function revokeNode(cli: CliContext, id: string, flags: FlagsOf<typeof revokeNodeCommand>): Promise<void> {
   const session = await connect(cli, flags)
   if (!flags.yes) {
     await warnOfTasks(cli, session, id)
-    await confirm(cli, `${id} will be disconnected within seconds and must rejoin. Continue?`, '--yes')
+    await confirm(cli, `${id} will be disconnected within seconds and must rejoin. Continue?`)
   }
   const { revoked } = await session.call('DELETE /api/nodes/{id}/certificates', { params: { id } })
   cli.stderr.write(`Revoked ${plural(revoked.length, 'certificate')} of ${id}\n`)
@@ -232,9 +232,10 @@ async function warnOfLosses(cli: CliContext, session: Session, id: string): Prom
 const REMOVAL_MS_MAX = 120_000
 
 const removeNodeCommand = (command: Command) =>
-  withConnection(
-    command.command('remove <id>').description('Remove a permanently lost node from all lists and alerts'),
-  ).option('-y, --yes', 'skip the confirmation prompt')
+  subcommand(command, 'remove <id>', 'Remove a permanently lost node from all lists and alerts').option(
+    '-y, --yes',
+    'skip the confirmation prompt',
+  )
 
 /** `p2p nodes remove ID` */
 async function removeNode(cli: CliContext, id: string, flags: FlagsOf<typeof removeNodeCommand>): Promise<void> {
@@ -243,7 +244,7 @@ async function removeNode(cli: CliContext, id: string, flags: FlagsOf<typeof rem
   await warnOfUnusedData(cli, session, id)
   if (!flags.yes) {
     await warnOfTasks(cli, session, id)
-    await confirm(cli, `${id} will be permanently removed from the cluster. Continue?`, '--yes')
+    await confirm(cli, `${id} will be permanently removed from the cluster. Continue?`)
   }
   await session.call('DELETE /api/nodes/{id}', { params: { id }, timeoutMs: REMOVAL_MS_MAX })
   cli.stderr.write(
@@ -253,9 +254,7 @@ async function removeNode(cli: CliContext, id: string, flags: FlagsOf<typeof rem
 }
 
 const banNodeCommand = (command: Command) =>
-  withConnection(
-    command.command('ban <id>').description('Disconnect a node and block its name and keys from rejoining'),
-  )
+  subcommand(command, 'ban <id>', 'Disconnect a node and block its name and keys from rejoining')
     .option('--reason <text>', 'reason to show in the ban list')
     .option('--fingerprint <hex>', 'additional key to ban')
     .option('-y, --yes', 'skip the confirmation prompt')
@@ -269,7 +268,6 @@ async function banNode(cli: CliContext, id: string, flags: FlagsOf<typeof banNod
     await confirm(
       cli,
       `${id} will be disconnected within seconds, and its name and keys will be blocked from rejoining. Continue?`,
-      '--yes',
     )
   }
   const body = {
@@ -290,7 +288,7 @@ function fullFingerprint(text: string): string {
   throw usageError('--fingerprint must be the full key fingerprint (64 hexadecimal digits)')
 }
 
-const unbanNodeCommand = (command: Command) => withConnection(command.command('unban <id>').description('Lift a ban'))
+const unbanNodeCommand = (command: Command) => subcommand(command, 'unban <id>', 'Lift a ban')
 
 /** `p2p nodes unban ID` */
 async function unbanNode(cli: CliContext, id: string, flags: FlagsOf<typeof unbanNodeCommand>): Promise<void> {
@@ -299,8 +297,7 @@ async function unbanNode(cli: CliContext, id: string, flags: FlagsOf<typeof unba
   cli.stderr.write(`Unbanned: ${plain(id)}. To rejoin, it needs a new join token or approval\n`)
 }
 
-const listBannedCommand = (command: Command) =>
-  withOutput(withConnection(command.command('banned').description('List banned nodes')))
+const listBannedCommand = (command: Command) => withOutput(subcommand(command, 'banned', 'List banned nodes'))
 
 /** `p2p nodes banned` */
 async function listBanned(cli: CliContext, flags: FlagsOf<typeof listBannedCommand>): Promise<void> {

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { PING_COUNT_MAX, type PingResult } from '../../../network/contract/ping.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, countOption, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, withReport } from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { callMethod } from '../../../client/session/call-method.ts'
@@ -12,7 +12,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const pingCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('<node>')))
+  withReport(command.argument('<node>'))
     .option('--from <node>', 'node that sends the pings (default: the node you are signed in to)')
     .addOption(countOption('--count <n>', 'number of pings', 1, PING_COUNT_MAX).default(3))
     .addHelpText(

@@ -109,7 +109,7 @@ export async function installService(cli: CliContext, flags: FlagsOf<typeof inst
   }
 
   printPlan(cli, installation, before)
-  if (!flags.yes) await confirm(cli, 'Install it?', '--yes')
+  if (!flags.yes) await confirm(cli, 'Install it?')
 
   return await installAndStart(cli, installation, before, changes)
 }

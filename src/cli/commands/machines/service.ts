@@ -145,7 +145,7 @@ async function uninstallService(cli: CliContext, flags: FlagsOf<typeof uninstall
     cli.stderr.write(
       `These paths will be permanently deleted, including the node's identity:\n${items.map((path) => `  ${path}\n`).join('')}`,
     )
-    if (!flags.yes) await confirm(cli, 'Uninstall the service and delete this data?', '--yes')
+    if (!flags.yes) await confirm(cli, 'Uninstall the service and delete this data?')
     remove(cli, manager, state)
     for (const path of items) rmSync(path, { recursive: true })
     cli.stderr.write('Removed\n')

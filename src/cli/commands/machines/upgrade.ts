@@ -22,14 +22,7 @@ import { packThenUpload } from '../../../project-file/service/pack-and-upload.ts
 import { announceWork } from '../../deploy/running-work.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { unlessInterrupted } from '../../../client/interruption.ts'
-import {
-  type ActionWrapper,
-  collect,
-  countOption,
-  type FlagsOf,
-  withConnection,
-  withOutput,
-} from '../../../client/options.ts'
+import { type ActionWrapper, collect, countOption, type FlagsOf, withReport } from '../../../client/options.ts'
 import { createTemporaryFolder } from '../../../client/temporary-folder.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -51,7 +44,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const upgradeCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[file]')))
+  withReport(command.argument('[file]'))
     .option(
       '--nodejs <version>',
       'move the nodes to this Node.js: a version such as 26 or 26.15.1, a .tar.gz, or "installed"',

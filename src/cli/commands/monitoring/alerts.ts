@@ -3,7 +3,7 @@ import type { ApiAlert, ApiSilence } from '../../../api/types.ts'
 import { usageError } from '../../../base/errors.ts'
 import { TARGET_FORMATS, TARGET_SEVERITIES } from '../../../telemetry/contract/alert-targets.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, subcommand, withConnection, withOutput } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { show, table } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
@@ -74,10 +74,7 @@ async function listAlerts(cli: CliContext, flags: FlagsOf<typeof listAlertsComma
 }
 
 const acknowledgeAlertCommand = (command: Command) =>
-  withConnection(command.command('ack <id>').description('Acknowledge an alert')).option(
-    '--note <text>',
-    'note to show with the alert',
-  )
+  subcommand(command, 'ack <id>', 'Acknowledge an alert').option('--note <text>', 'note to show with the alert')
 
 /** `p2p alerts ack ID` */
 async function acknowledgeAlert(
@@ -92,7 +89,7 @@ async function acknowledgeAlert(
 }
 
 const silenceAlertsCommand = (command: Command) =>
-  withConnection(command.command('silence [id]').description('Temporarily suppress notifications for matching alerts'))
+  subcommand(command, 'silence [id]', 'Temporarily suppress notifications for matching alerts')
     .option(
       '--rule <rule>',
       'match alerts of this rule, such as node, service, disk or backup; docs/reference/monitoring.md lists all rules',
@@ -174,7 +171,7 @@ function activeText({ from, until, recurrence }: ApiSilence, nowMs: number): str
 }
 
 const addTargetCommand = (command: Command) =>
-  withConnection(command.command('add [name]').description('Send alerts to Slack, Discord, ntfy or a webhook'))
+  subcommand(command, 'add [name]', 'Send alerts to Slack, Discord, ntfy or a webhook')
     .addOption(
       new Option('--severity <level>', 'the lowest severity to send; warning by default').choices(TARGET_SEVERITIES),
     )
@@ -217,7 +214,7 @@ async function addTarget(
 }
 
 const removeTargetCommand = (command: Command) =>
-  withConnection(command.command('remove <name>').description('Stop sending alerts to a target'))
+  subcommand(command, 'remove <name>', 'Stop sending alerts to a target')
 
 /** `p2p alerts remove NAME` */
 async function removeTarget(cli: CliContext, name: string, flags: FlagsOf<typeof removeTargetCommand>): Promise<void> {
@@ -232,11 +229,7 @@ function refuseUrl(name: string | undefined, fix: string): void {
 }
 
 const testAlertsCommand = (command: Command) =>
-  withOutput(
-    withConnection(
-      command.command('test [target]').description('Send a test notification to one target, or to all targets'),
-    ),
-  )
+  withOutput(subcommand(command, 'test [target]', 'Send a test notification to one target, or to all targets'))
 
 /**
  * `p2p alerts test`

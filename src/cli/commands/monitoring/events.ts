@@ -3,14 +3,7 @@ import type { ApiQuery, ApiTimelineEvent } from '../../../api/types.ts'
 import { ROWS_MAX } from '../../../base/services/bounds.ts'
 import { EVENT_KINDS } from '../../../telemetry/contract/timeline.ts'
 import type { CliContext } from '../../../client/context.ts'
-import {
-  type ActionWrapper,
-  collectChoice,
-  countOption,
-  type FlagsOf,
-  withConnection,
-  withOutput,
-} from '../../../client/options.ts'
+import { type ActionWrapper, collectChoice, countOption, type FlagsOf, withReport } from '../../../client/options.ts'
 import { eventText } from '../../output/event-text.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { styler } from '../../../client/terminal/style.ts'
@@ -26,7 +19,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const eventsCommand = (command: Command) =>
-  withOutput(withConnection(command))
+  withReport(command)
     .option('-f, --follow', 'stream new events until Ctrl-C (one per line with --output json)')
     .option('--node <id>', 'only events for this node')
     .option('--service <name>', 'only events for this service')

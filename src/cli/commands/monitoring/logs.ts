@@ -9,8 +9,7 @@ import {
   type FlagsOf,
   traceId,
   upperCaseWord,
-  withConnection,
-  withOutput,
+  withReport,
 } from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
@@ -33,7 +32,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const logsCommand = (command: Command) =>
-  withOutput(withConnection(command))
+  withReport(command)
     .argument('[service]', 'only logs from this service or project (default: all services and nodes)')
     .option('-f, --follow', 'stream new lines until Ctrl-C (one JSON object per line with --output json)')
     .option('--node <id>', 'only logs from this node (default: all nodes; a worker returns only its own)')

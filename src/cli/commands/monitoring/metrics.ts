@@ -3,7 +3,7 @@ import type { HistoryPoint, ServicePoint } from '../../../api/types.ts'
 import { formatBytes } from '../../../base/binary/bytes.ts'
 import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { spans, sparkline } from '../../output/graph.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
 import { show } from '../../../client/terminal/show.ts'
@@ -67,7 +67,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const metricsCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[node]')))
+  withReport(command.argument('[node]'))
     .addOption(new Option('--range <range>', 'time range to show').choices(RANGES).default('15m'))
     .option('--service <name>', 'show calls to this service across all nodes')
     .option('--host <host>', 'show requests to this host across all gateways')

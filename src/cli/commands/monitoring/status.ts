@@ -4,7 +4,7 @@ import { formatBytes } from '../../../base/binary/bytes.ts'
 import { P2PError } from '../../../base/errors.ts'
 import { dockerUpdateCommand } from '../../../base/system/docker-update.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { facts, show, table } from '../../../client/terminal/show.ts'
 import { STATUS_STYLES } from '../../../client/terminal/status-style.ts'
@@ -22,7 +22,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const statusCommand = (command: Command) =>
-  withOutput(withConnection(command)).addHelpText(
+  withReport(command).addHelpText(
     'after',
     `
 Shows the cluster's problems, each project and single service, and the node that responded.

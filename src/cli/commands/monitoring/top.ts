@@ -2,7 +2,7 @@ import { type Command, Option } from '@commander-js/extra-typings'
 import type { DashboardMetrics } from '../../../api/types.ts'
 import { messageOf, P2PError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, wholeNumber, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, wholeNumber, withReport } from '../../../client/options.ts'
 import { createLiveText } from '../../../client/terminal/live-text.ts'
 import { show } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
@@ -33,7 +33,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const topCommand = (command: Command) =>
-  withOutput(withConnection(command))
+  withReport(command)
     .addOption(new Option('--sort <key>', 'column to sort by').choices(SORT_KEYS).default('cpu'))
     .addOption(
       new Option('--interval <seconds>', 'refresh interval (nodes report every 4 s)')

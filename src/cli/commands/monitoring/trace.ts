@@ -1,14 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import { usageError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
-import {
-  type ActionWrapper,
-  countOption,
-  type FlagsOf,
-  traceId,
-  withConnection,
-  withOutput,
-} from '../../../client/options.ts'
+import { type ActionWrapper, countOption, type FlagsOf, traceId, withReport } from '../../../client/options.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
 import { styler } from '../../../client/terminal/style.ts'
@@ -39,7 +32,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const traceCommand = (command: Command) =>
-  withOutput(withConnection(command))
+  withReport(command)
     .argument('[id]', 'the trace to show (default: list the kept ones, newest first)', traceId)
     .addOption(new Option('--project <name>', "list only this project's traces").conflicts('service'))
     .option('--service <name>', 'list only the traces that failed or were slow in this service')

@@ -3,7 +3,7 @@ import type { ApiProject, WhyAnswer } from '../../../api/types.ts'
 import { CliError, messageOf, P2PError } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/services/service-name.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { eventText } from '../../output/event-text.ts'
 import { problemLines } from '../../output/problem-text.ts'
 import { otherProblems, partsOfAnswer } from '../../../telemetry/contract/problem-parts.ts'
@@ -28,7 +28,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const whyCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('<name>')))
+  withReport(command.argument('<name>'))
     .addOption(
       new Option('--kind <kind>', 'what the name refers to, if it is ambiguous').choices(['service', 'node', 'host']),
     )

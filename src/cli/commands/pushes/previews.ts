@@ -12,9 +12,9 @@ import {
   type ActionWrapper,
   collectList,
   type FlagsOf,
+  subcommand,
   wholeNumber,
-  withConnection,
-  withOutput,
+  withReport,
 } from '../../../client/options.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
@@ -33,7 +33,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const listCommand = (command: Command) =>
-  withOutput(withConnection(command)).addHelpText(
+  withReport(command).addHelpText(
     'after',
     `
 Examples:
@@ -104,9 +104,7 @@ function lifetime(text: string): number {
 }
 
 const allowCommand = (command: Command) =>
-  withConnection(
-    command.command('allow <project>').description('Allow previews of a project, or replace their settings'),
-  )
+  subcommand(command, 'allow <project>', 'Allow previews of a project, or replace their settings')
     .option('--hosts <patterns>', "hostnames that they may have, such as '*.shop.example' (repeatable)", collectList)
     .option('--public', 'let visitors in without a login')
     .option('--max <count>', 'maximum number of previews (default: 10)', wholeNumber(1, 100))
@@ -148,7 +146,7 @@ async function allow(cli: CliContext, project: string, flags: FlagsOf<typeof all
 }
 
 const disallowCommand = (command: Command) =>
-  withConnection(command.command('disallow <project>').description("Refuse further deploys of a project's previews"))
+  subcommand(command, 'disallow <project>', "Refuse further deploys of a project's previews")
 
 /** `p2p previews disallow PROJECT` */
 async function disallow(cli: CliContext, project: string, flags: FlagsOf<typeof disallowCommand>): Promise<void> {
@@ -161,9 +159,7 @@ async function disallow(cli: CliContext, project: string, flags: FlagsOf<typeof 
 }
 
 const removeCommand = (command: Command) =>
-  withConnection(
-    command.command('remove <project> <name>').description('Delete a preview with its data, secrets and hosts'),
-  )
+  subcommand(command, 'remove <project> <name>', 'Delete a preview with its data, secrets and hosts')
     .option('-y, --yes', 'skip the confirmation prompt of a terminal')
     .option('--if-exists', 'succeed if there is no such preview')
 
@@ -181,8 +177,7 @@ async function remove(
     cli.stderr.write(`${plain(project)} has no preview ${name}\n`)
     return 0
   }
-  if (cli.input.isTTY && !flags.yes)
-    await confirm(cli, `This deletes the data of the preview ${name}. Continue?`, '--yes')
+  if (cli.input.isTTY && !flags.yes) await confirm(cli, `This deletes the data of the preview ${name}. Continue?`)
   const removed = await session.call('DELETE /api/previews/{project}/{name}', { params: { project, name } })
   let heldUpAtMs: number | undefined
   const isHeldUp = ({ problem }: ApiPreview): boolean =>

@@ -35,7 +35,7 @@ export async function approveProposal(
   // The coordinator explains why anything else cannot be approved.
   const proposal = proposals.find((each) => each.id === id && !each.is_stale)
   if (proposal) cli.stderr.write(proposalText(proposal, cli.wallMs(), styler(cli.stderr, cli.environment)))
-  if (proposal && asks) await confirm(cli, 'Approve and deploy it?', '--yes')
+  if (proposal && asks) await confirm(cli, 'Approve and deploy it?')
   const request = { params: { project, id }, timeoutMs: PREPARATION_MS_MAX }
   const { operation } = await session.call('POST /api/proposals/{project}/{id}/approve', request)
   return operation ? reportOperation(cli, session, operation, { ...flags, output: 'table' }) : 0

@@ -7,7 +7,14 @@ import { commitText } from '../../../deploy/contract/source.ts'
 import { confirm } from '../../../client/confirm.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { unlessInterrupted } from '../../../client/interruption.ts'
-import { type ActionWrapper, collect, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import {
+  type ActionWrapper,
+  collect,
+  type FlagsOf,
+  subcommand,
+  withConnection,
+  withOutput,
+} from '../../../client/options.ts'
 import { buildLogText } from '../../../deploy/contract/text/build-log.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
@@ -128,7 +135,7 @@ function nextStep(name: string, push: Push): string | undefined {
 
 const addCommand = (command: Command) =>
   withOutput(
-    withConnection(command.command('add <url>').description('Deploy every push to a branch, or change the settings'))
+    subcommand(command, 'add <url>', 'Deploy every push to a branch, or change the settings')
       .optionsGroup('Options:')
       .option('--project <name>', `the "name" in p2p.yaml (default: the repository's name)`)
       .option('--branch <name>', "the branch to deploy (default: the repository's default branch)")
@@ -294,7 +301,7 @@ async function approvePush(
     cli.stderr.write(
       `${draft}${followed ? '' : plan}\n${plain(push.branch)} at ${commitText(push)} needs approval for:\n${reasons}`,
     )
-    if (!flags.yes && cli.input.isTTY) await confirm(cli, 'Approve and deploy it?', '--yes')
+    if (!flags.yes && cli.input.isTTY) await confirm(cli, 'Approve and deploy it?')
     if (cli.input.isTTY && !flags.yes)
       await askForValues(cli, session, name, { secrets: push.missing_secrets, draft: stored?.draft })
   }
@@ -450,8 +457,7 @@ async function remove(cli: CliContext, name: string, flags: FlagsOf<typeof remov
     (await session.call('GET /api/repos')).repositories.find((each) => each.name === name) ?? {}
   const deleted = url === '' ? 'stored file' : 'deploy key, token and webhook secret'
   const kept = url && stored ? '. Its stored file is kept for its next repository, but only while it runs' : ''
-  if (!flags.yes && cli.input.isTTY)
-    await confirm(cli, `The ${deleted} of ${name} will be deleted${kept}. Continue?`, '--yes')
+  if (!flags.yes && cli.input.isTTY) await confirm(cli, `The ${deleted} of ${name} will be deleted${kept}. Continue?`)
   await session.call('DELETE /api/repos/{name}', { params: { name } })
   cli.stderr.write(
     url === ''

@@ -6,7 +6,7 @@ import { parseExactJson } from '../../../base/json/exact-number.ts'
 import { describeJsonError } from '../../../base/json/json-text.ts'
 import { parseDuration } from '../../../config/duration.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, collect, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, collect, type FlagsOf, withReport } from '../../../client/options.ts'
 import { type OutputFormat, show } from '../../../client/terminal/show.ts'
 import { styler } from '../../../client/terminal/style.ts'
 import { DEVELOPMENT_PROFILE, nameInDevelopment } from '../../develop/development-name.ts'
@@ -38,7 +38,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const callCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[method]')))
+  withReport(command.argument('[method]'))
     .helpOption(false)
     .usage('SERVICE/METHOD [name=value ...] [options]')
     .argument('[parameters...]')

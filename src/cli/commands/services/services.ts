@@ -4,7 +4,7 @@ import { codeOf } from '../../../base/errors.ts'
 import { UNVERSIONED } from '../../../bundles/contract/artifact.ts'
 import { versionText } from '../../../deploy/contract/deployment.ts'
 import type { CliContext } from '../../../client/context.ts'
-import { type ActionWrapper, type FlagsOf, withConnection, withOutput } from '../../../client/options.ts'
+import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { isBuiltInService } from '../../../base/services/service-name.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
@@ -23,7 +23,7 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const servicesCommand = (command: Command) =>
-  withOutput(withConnection(command.argument('[name]'))).option('--all', 'also list the built-in services')
+  withReport(command.argument('[name]')).option('--all', 'also list the built-in services')
 
 /** `p2p services [NAME]` */
 async function services(cli: CliContext, name: string | undefined, flags: Flags): Promise<void> {

@@ -9,8 +9,8 @@ import {
   countOption,
   type FlagsOf,
   optionSet,
-  withConnection,
-  withOutput,
+  subcommand,
+  withReport,
 } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
 import { type OutputFormat, showRows } from '../../../client/terminal/show.ts'
@@ -64,7 +64,7 @@ Examples:
 }
 
 const listTasksCommand = (command: Command) =>
-  withFilters(withOutput(withConnection(command)))
+  withFilters(withReport(command))
     .addOption(countOption('--limit <count>', 'maximum tasks per node, 1000 by default', 1, LIMIT_MAX))
     .option('--cursor <cursor>', 'cursor for the next page (requires --node)')
     .addOption(new Option('--count', 'show only the number of tasks on each node').conflicts(['limit', 'cursor']))
@@ -182,7 +182,7 @@ async function selectNodes(session: Session, name: string | undefined): Promise<
 type ChangeFlags = FlagsOf<typeof retryTasksCommand>
 
 const retryTasksCommand = (command: Command) =>
-  withFilters(withConnection(command.command('retry [task]').description('Run a task now'))).option(
+  withFilters(subcommand(command, 'retry [task]', 'Run a task now')).option(
     '--all',
     'retry all matching tasks (dead-lettered tasks unless --state is set)',
   )
@@ -197,7 +197,7 @@ function retryTasks(
 }
 
 const dropTasksCommand = (command: Command) =>
-  withFilters(withConnection(command.command('drop [task]').description('Delete a task'))).option(
+  withFilters(subcommand(command, 'drop [task]', 'Delete a task')).option(
     '--all',
     'drop all matching tasks (dead-lettered tasks unless --state is set)',
   )

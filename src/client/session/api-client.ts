@@ -72,12 +72,19 @@ export function wasNotSent(error: Error): boolean {
   return unsent.has(error)
 }
 
-/** Applies the target's connection time limit. @returns a function that returns whether the TLS handshake has completed */
-export function watchConnection(outgoing: ClientRequest, { connectMsMax }: ApiTarget): () => boolean {
+/** Opens a request with the time limits of the target and the call. `isConnected` tells whether the TLS handshake has completed. */
+export function openRequest(
+  target: ApiTarget,
+  call: ApiRequest,
+): { outgoing: ClientRequest; isConnected: () => boolean } {
+  const { connectMsMax } = target
+  const outgoing = request(new URL(call.path, target.url), requestOptions(target, call))
+
   let isConnected = false
   const giveUp = (): void => void outgoing.destroy(Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' }))
   const limit = connectMsMax === undefined ? undefined : AbortSignal.timeout(connectMsMax)
   limit?.addEventListener('abort', giveUp)
+  outgoing.on('timeout', giveUp)
   outgoing.once('socket', (socket) =>
     socket.once('secureConnect', () => {
       isConnected = true
@@ -85,7 +92,8 @@ export function watchConnection(outgoing: ClientRequest, { connectMsMax }: ApiTa
       if (limit) socket.setKeepAlive(true, KEEPALIVE_MS)
     }),
   )
-  return () => isConnected
+
+  return { outgoing, isConnected: () => isConnected }
 }
 
 /**
@@ -139,40 +147,29 @@ function exchange(target: ApiTarget, call: ApiRequest): Promise<RawResponse> {
       'content-type': call.bytes ? 'application/octet-stream' : 'application/json',
       'content-length': String(payload.length),
     }
-    const options = requestOptions(target, { ...call, headers: { ...bodyHeaders, ...call.headers } })
-    const outgoing = request(
-      new URL(call.path, target.url),
-      { ...options, ...(call.signal && { signal: call.signal }) },
-      (incoming) => {
-        if (call.onLine && isLines(incoming)) {
-          readLines(incoming, call.onLine).then(
-            () => resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, bytes: Buffer.alloc(0) }),
-            (error: Error) => reject(codeOf(error) === undefined ? connectionError(error, target.url) : error),
-          )
-          return
-        }
-        const chunks: Buffer[] = []
-        let length = 0
-        incoming.on('data', (chunk: Buffer) => {
-          length += chunk.length
-          if (length > RESPONSE_BYTES_MAX) outgoing.destroy(new Error('response exceeds 32 MiB'))
-          else chunks.push(chunk)
-        })
-        incoming.on('end', () => {
-          const { statusCode = 0, headers } = incoming
-          resolve({
-            status: statusCode,
-            headers,
-            bytes: Buffer.concat(chunks),
-          })
-        })
-        incoming.on('error', (error) => reject(connectionError(error, target.url)))
-      },
-    )
-    outgoing.on('timeout', () => {
-      outgoing.destroy(Object.assign(new Error('request timed out'), { code: 'ETIMEDOUT' }))
+    const { outgoing, isConnected } = openRequest(target, { ...call, headers: { ...bodyHeaders, ...call.headers } })
+
+    outgoing.once('response', (incoming) => {
+      const finish = (bytes: Buffer): void =>
+        resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, bytes })
+      if (call.onLine && isLines(incoming)) {
+        readLines(incoming, call.onLine).then(
+          () => finish(Buffer.alloc(0)),
+          (error: Error) => reject(codeOf(error) === undefined ? connectionError(error, target.url) : error),
+        )
+        return
+      }
+
+      const chunks: Buffer[] = []
+      let length = 0
+      incoming.on('data', (chunk: Buffer) => {
+        length += chunk.length
+        if (length > RESPONSE_BYTES_MAX) outgoing.destroy(new Error('response exceeds 32 MiB'))
+        else chunks.push(chunk)
+      })
+      incoming.on('end', () => finish(Buffer.concat(chunks)))
+      incoming.on('error', (error) => reject(connectionError(error, target.url)))
     })
-    const isConnected = watchConnection(outgoing, target)
     outgoing.on('error', (error) => {
       const failure = connectionError(error, target.url)
       if (!isConnected()) unsent.add(failure)
@@ -202,9 +199,10 @@ async function readLines(incoming: IncomingMessage, onLine: (line: string) => vo
 }
 
 /** Options common to all requests to a node. */
-export function requestOptions(target: ApiTarget, call: ApiRequest): RequestOptions {
+function requestOptions(target: ApiTarget, call: ApiRequest): RequestOptions {
   return {
     method: call.method,
+    signal: call.signal,
     ca: target.caCertificate,
     checkServerIdentity: (host, certificate) =>
       target.checkCertificate?.(certificate) ?? checkNodeIdentity(host, certificate),

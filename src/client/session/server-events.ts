@@ -1,8 +1,7 @@
 import type { IncomingMessage } from 'node:http'
-import { request } from 'node:https'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { CliError, codeOf } from '../../base/errors.ts'
-import { type ApiTarget, connectionError, problemError, requestOptions, watchConnection } from './api-client.ts'
+import { type ApiTarget, connectionError, openRequest, problemError } from './api-client.ts'
 
 /** A server-sent event (HTML standard, section 9.2). Comments are reported as `heartbeat` events. */
 export interface ServerEvent {
@@ -79,12 +78,8 @@ function responseTo(
 ): Promise<IncomingMessage> {
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>()
   const timeoutMs = target.connectMsMax === undefined ? IDLE_MS_MAX : FAILOVER_IDLE_MS_MAX
-  const options = requestOptions(target, { method: 'GET', path, timeoutMs, headers })
-  const outgoing = request(new URL(path, target.url), { ...options, signal }, resolve)
-  outgoing.on('timeout', () =>
-    outgoing.destroy(Object.assign(new Error('event stream timed out'), { code: 'ETIMEDOUT' })),
-  )
-  watchConnection(outgoing, target)
+  const { outgoing } = openRequest(target, { method: 'GET', path, timeoutMs, headers, signal })
+  outgoing.once('response', resolve)
   outgoing.on('error', reject)
   outgoing.end()
   return promise

@@ -1,7 +1,6 @@
-import { request } from 'node:https'
 import type { Duplex } from 'node:stream'
 import { json } from 'node:stream/consumers'
-import { type ApiTarget, connectionError, problemError, requestOptions, watchConnection } from './api-client.ts'
+import { type ApiTarget, connectionError, openRequest, problemError } from './api-client.ts'
 
 /** Upgrades a new connection to another protocol. @throws {P2PError} the same errors as `callApi` */
 export function upgradeConnection(
@@ -11,14 +10,8 @@ export function upgradeConnection(
   signal: AbortSignal,
 ): Promise<Duplex> {
   return new Promise((resolve, reject) => {
-    const options = requestOptions(target, {
-      method: 'GET',
-      path,
-      headers: { connection: 'Upgrade', upgrade: protocol },
-    })
-    const outgoing = request(new URL(path, target.url), { ...options, signal })
-    watchConnection(outgoing, target)
-    outgoing.on('timeout', () => outgoing.destroy(Object.assign(new Error('request timed out'), { code: 'ETIMEDOUT' })))
+    const upgrade = { connection: 'Upgrade', upgrade: protocol }
+    const { outgoing } = openRequest(target, { method: 'GET', path, headers: upgrade, signal })
     outgoing.on('error', (error) => reject(signal.aborted ? signal.reason : connectionError(error, target.url)))
     outgoing.once('response', (response) => {
       const { statusCode: status = 0, headers } = response

@@ -12,6 +12,7 @@ import { plain } from '../../../client/terminal/style.ts'
 import { NAME, TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
 import { type Application, readApplications } from '../../../client/session/applications.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
+import { firstNames } from '../../../base/text/first-names.ts'
 import { plural } from '../../../base/text/plural.ts'
 import { isAdvisory } from '../../../telemetry/contract/advisories.ts'
 import { problemRows } from '../../output/problem-text.ts'
@@ -191,30 +192,25 @@ function dataLines({ data_reminders: reminders = [] }: ApiNodeStatus): [string, 
 }
 
 function withoutSandboxText({ nodes_without_sandbox: names }: ApiNodeStatus): string | undefined {
-  return names && `none on ${firstNames(names)}, so programs are not confined: run p2p doctor there`
+  return names && `none on ${plain(firstNames(names))}, so programs are not confined: run p2p doctor there`
 }
 
 function rebootText({ nodes_needing_reboot: names }: ApiNodeStatus): string | undefined {
   if (!names) return undefined
   const which = names.length > PROBLEMS_SHOWN ? '--all' : plain(names.join(' '))
-  return `${firstNames(names)} ${names.length === 1 ? 'needs' : 'need'} a reboot: p2p nodes reboot ${which}`
+  return `${plain(firstNames(names))} ${names.length === 1 ? 'needs' : 'need'} a reboot: p2p nodes reboot ${which}`
 }
 
 function dockerUpdateText({ nodes_needing_docker_update: names }: ApiNodeStatus): string | undefined {
   if (!names) return undefined
   const which = names.length > PROBLEMS_SHOWN ? '--all' : plain(names.join(' '))
-  return `${firstNames(names)} ${names.length === 1 ? 'needs' : 'need'} an update: ${dockerUpdateCommand(which)}`
+  return `${plain(firstNames(names))} ${names.length === 1 ? 'needs' : 'need'} an update: ${dockerUpdateCommand(which)}`
 }
 
 /** Lists what is stale, each with its fix. */
 function installationLines({ stale_installations: stale = [] }: ApiNodeStatus): [string, string][] {
   const lines = stale.map(({ title, remedy }) => `${title}. ${remedy}`)
   return firstLines('Installation', lines, 'p2p status -o json')
-}
-
-function firstNames(names: readonly string[]): string {
-  const more = names.length > PROBLEMS_SHOWN ? ` and ${names.length - PROBLEMS_SHOWN} more` : ''
-  return `${names.slice(0, PROBLEMS_SHOWN).map(plain).join(', ')}${more}`
 }
 
 function cacheText({ shared_cache: redis }: ApiNodeStatus): string | undefined {
@@ -274,7 +270,7 @@ function withoutBundles({
   by_hand: byHand,
 }: NonNullable<ApiNodeStatus['backup']>): string | undefined {
   if (names.length === 0 || (places.length === 0 && byHand === undefined)) return undefined
-  return `does not include the bundles of ${firstNames(names)}, which no other node runs. Redeploy them after a restore`
+  return `does not include the bundles of ${plain(firstNames(names))}, which no other node runs. Redeploy them after a restore`
 }
 
 function refusalText({ certificate: { refused } }: ApiNodeStatus): string | undefined {

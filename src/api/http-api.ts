@@ -5,13 +5,13 @@ import { PORT_FORWARD_PROTOCOL } from '../gateway/index.ts'
 import type { FallbackHandler, UpgradeHandler } from '../transport/index.ts'
 import { createChangeFeed } from './server/change-feed.ts'
 import { forgetCoordinatorHeaders } from './server/coordinator-headers.ts'
-import { createGate } from './server/request-guard.ts'
+import { RequestGuard } from './server/request-guard.ts'
 import { createHealthRoute } from './cluster/health.ts'
 import type { HttpApp } from './http-app.ts'
 import type { HttpApiNeeds, HttpApiOptions, RouteNeeds } from './http-needs.ts'
 import { loadHttpApp } from './load-http-app.ts'
 import { writeProblem } from './server/problem.ts'
-import { createMemberFeed } from './cluster/member-feed.ts'
+import { MemberFeed } from './cluster/member-feed.ts'
 import { createRequestCounts } from './server/request-counts.ts'
 import { createRpcRoute } from './services/rpc-route.ts'
 import { traceIdOf } from './server/trace.ts'
@@ -59,10 +59,10 @@ class LazyHttpApi implements HttpApi {
       ...needs,
       ...options,
       log: this.#log,
-      gate: createGate(needs),
+      gate: new RequestGuard(needs),
       counts: createRequestCounts(),
       dashboards: { open: 0, cut: 0 },
-      feed: createMemberFeed(needs),
+      feed: new MemberFeed(needs),
       watchers: createWatcherSlots(),
       deploymentFeed: undefined,
     }
@@ -98,7 +98,7 @@ class LazyHttpApi implements HttpApi {
     this.#app = this.#loading = this.#sockets = undefined
     const { assetsDirectory, log, gate, counts, dashboards, watchers } = this.#needs
     const retained = { assetsDirectory, log, gate, counts, dashboards, watchers }
-    this.#needs = { ...needs, ...retained, feed: createMemberFeed(needs), deploymentFeed: undefined }
+    this.#needs = { ...needs, ...retained, feed: new MemberFeed(needs), deploymentFeed: undefined }
     this.#startFeeds()
   }
 

@@ -16,28 +16,6 @@ export interface MemberChange extends MemberEvent {
   remarks: NodeRemarks | undefined
 }
 
-/**
- * An ordered feed of the latest membership changes, used by long polls and event streams. On a coordinator, the feed also includes changes to
- * each node's drain state and problems.
- */
-export interface MemberFeed {
-  /**
-   * Index of the latest change. Its initial value is the node's startup time in Unix milliseconds. An index from before a restart, or from
-   * another node, is therefore not mistaken for a current index.
-   */
-  readonly index: number
-  /** Returns the change that follows `index`, if it exists and is still retained. */
-  after(index: number): MemberChange | undefined
-  /** Whether every change after `index` is still retained. False for an index that this feed never issued. */
-  reachesBackTo(index: number): boolean
-  /** @returns a function that unsubscribes */
-  onChange(listener: () => void): () => void
-  /** Aborted by `stop`, to release anything that is waiting for a change. */
-  readonly stopped: AbortSignal
-  start(): void
-  stop(): void
-}
-
 /** Maximum number of changes retained for clients that reconnect. This many changes take up at most about 1 MB. */
 export const CHANGES_MAX = 1_000
 
@@ -51,19 +29,24 @@ interface MemberFeedNeeds {
   alerts?: Pick<AlertsApi, 'onChange'>
 }
 
-export function createMemberFeed(needs: MemberFeedNeeds): MemberFeed {
-  return new NumberedChanges(needs)
-}
-
-class NumberedChanges implements MemberFeed {
+/**
+ * An ordered feed of the latest membership changes, used by long polls and event streams. On a coordinator, the feed also includes changes to
+ * each node's drain state and problems.
+ */
+export class MemberFeed {
   readonly #needs: MemberFeedNeeds
   readonly #listeners = new Listeners()
   readonly #stop = new AbortController()
+  /** Aborted by `stop`, to release anything that is waiting for a change. */
   readonly stopped = this.#stop.signal
   /** Retained changes, numbered consecutively up to `index`. */
   readonly #changes: MemberChange[] = []
   readonly #unsubscribe: (() => void)[] = []
   #remarks: ReadonlyMap<NodeId, NodeRemarks> = new Map()
+  /**
+   * Index of the latest change. Its initial value is the node's startup time in Unix milliseconds. An index from before a restart, or from
+   * another node, is therefore not mistaken for a current index.
+   */
   index = 0
 
   constructor(needs: MemberFeedNeeds) {
@@ -93,14 +76,17 @@ class NumberedChanges implements MemberFeed {
     this.#stop.abort()
   }
 
+  /** Returns the change that follows `index`, if it exists and is still retained. */
   after(index: number): MemberChange | undefined {
     return this.reachesBackTo(index) ? this.#changes[index - this.#indexBefore] : undefined
   }
 
+  /** Whether every change after `index` is still retained. False for an index that this feed never issued. */
   reachesBackTo(index: number): boolean {
     return index >= this.#indexBefore && index <= this.index
   }
 
+  /** @returns a function that unsubscribes */
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener)
   }

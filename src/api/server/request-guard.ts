@@ -54,19 +54,7 @@ export interface GateRequest extends Credentialed {
 }
 
 /** Applies authentication, rate limiting and authorisation to each request. */
-export interface RequestGuard {
-  /**
-   * @param key the route, or undefined for an unknown path. Only authenticated callers get a 404 for an unknown path.
-   * @throws {RpcError} P2P_AUTH_TOKEN_…, P2P_RPC_AUTHENTICATION_REQUIRED, P2P_RPC_ACCESS_DENIED, P2P_RPC_RATE_LIMITED
-   */
-  admit(key: RouteKey | undefined, request: GateRequest): Promise<Principal>
-}
-
-export function createGate(needs: GateNeeds): RequestGuard {
-  return new TableGate(needs)
-}
-
-class TableGate implements RequestGuard {
+export class RequestGuard {
   readonly #authenticator: Authenticator
   readonly #limits: (RateLimits & Readonly<Record<Lane, RateLimiter>>) | undefined
 
@@ -81,6 +69,10 @@ class TableGate implements RequestGuard {
     }
   }
 
+  /**
+   * @param key the route, or undefined for an unknown path. Only authenticated callers get a 404 for an unknown path.
+   * @throws {RpcError} P2P_AUTH_TOKEN_…, P2P_RPC_AUTHENTICATION_REQUIRED, P2P_RPC_ACCESS_DENIED, P2P_RPC_RATE_LIMITED
+   */
   async admit(key: RouteKey | undefined, request: GateRequest): Promise<Principal> {
     requireSupportedCommand(request.headers)
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import { test } from 'node:test'
-import { CHANGES_MAX, createMemberFeed, type MemberChange } from '../../../../src/api/cluster/member-feed.ts'
+import { CHANGES_MAX, MemberFeed, type MemberChange } from '../../../../src/api/cluster/member-feed.ts'
 import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
 import { addJitter, waitForChange } from '../../../../src/api/server/long-poll.ts'
 import { createWatcherSlots } from '../../../../src/api/server/watcher-slots.ts'
@@ -12,7 +12,7 @@ import { StubDeployments } from '../support/stub-deployments.ts'
 function startFeed() {
   const clock = new ManualClock()
   const members = observedMembers()
-  const feed = createMemberFeed({ membership: members, clock })
+  const feed = new MemberFeed({ membership: members, clock })
   feed.start()
   return { clock, members, feed, first: feed.index }
 }
@@ -52,7 +52,7 @@ test('emits a change when a drain starts, progresses or finishes, but not for ot
   const clock = new ManualClock()
   const members = observedMembers()
   const deployments = new StubDeployments()
-  const feed = createMemberFeed({ membership: members, clock, deployments })
+  const feed = new MemberFeed({ membership: members, clock, deployments })
   feed.start()
   members.set('worker-1', 'alive')
   const before = feed.index
@@ -86,7 +86,7 @@ test('emits a change when a node problem starts or resolves, except for unreacha
   const dashboard = { findings: () => items }
   let tell = (): void => {}
   const alerts = { onChange: (listener: () => void) => ((tell = listener), () => {}) }
-  const feed = createMemberFeed({ membership: members, clock: new ManualClock(), dashboard, alerts })
+  const feed = new MemberFeed({ membership: members, clock: new ManualClock(), dashboard, alerts })
   feed.start()
   members.set('worker-1', 'alive')
   const before = feed.index

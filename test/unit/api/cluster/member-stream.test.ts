@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { ACCESS_ROLES } from '../../../../src/base/cluster/identity.ts'
 import type { Random } from '../../../../src/base/random.ts'
 import { ACCESS } from '../../../../src/access/rights/access-table.ts'
-import { CHANGES_MAX, createMemberFeed } from '../../../../src/api/cluster/member-feed.ts'
+import { CHANGES_MAX, MemberFeed } from '../../../../src/api/cluster/member-feed.ts'
 import { memberEvents } from '../../../../src/api/cluster/member-stream.ts'
 import { WATCHER_LIMITS } from '../../../../src/api/server/watcher-slots.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -35,7 +35,7 @@ function eventsIn(text: string): Told[] {
 function start(lastIndex?: (index: number) => number) {
   const clock = new ManualClock()
   const members = observedMembers()
-  const feed = createMemberFeed({ membership: members, clock })
+  const feed = new MemberFeed({ membership: members, clock })
   feed.start()
   const first = feed.index
   members.set('worker-1', 'alive')

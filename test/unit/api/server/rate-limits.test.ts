@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createGate } from '../../../../src/api/server/request-guard.ts'
+import { RequestGuard } from '../../../../src/api/server/request-guard.ts'
 import { RateLimiter } from '../../../../src/transport/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { jsonBody, nodeConnection, startStubNode, strangerConnection } from '../support/stub-node.ts'
@@ -74,7 +74,7 @@ test('limits a flooding node without affecting other nodes or its certificate re
   const { clock, limits } = limitsOf(1)
   let nodeId = 'rogue'
   const authenticator = { authenticate: async () => ({ kind: 'node', nodeId, role: 'worker' }) as const }
-  const gate = createGate({ clock, authenticator, limits })
+  const gate = new RequestGuard({ clock, authenticator, limits })
   const request = { headers: {}, connection: nodeConnection('worker') }
   for (let i = 0; i < 6_000; i++) await gate.admit('POST /rpc', request)
   for (const key of ['POST /rpc', 'GET /metrics', 'GET /health', undefined] as const) {
@@ -116,7 +116,7 @@ test('limits nothing when rate limiting is disabled', async () => {
 test('joining has its own limit, which admits a thousand machines behind one address but not a flood', async () => {
   const { clock, limits } = limitsOf(1)
   const authenticator = { authenticate: async () => assert.fail('public routes must not authenticate') }
-  const gate = createGate({ clock, authenticator, limits })
+  const gate = new RequestGuard({ clock, authenticator, limits })
   const request = { headers: {}, connection: strangerConnection() }
   for (let i = 0; i < 1_000; i++) {
     await gate.admit('GET /internal/ca-cert', request)
@@ -131,7 +131,7 @@ test('joining has its own limit, which admits a thousand machines behind one add
 test('page assets have their own limit, which admits several users behind one address but not a flood', async () => {
   const { clock, limits } = limitsOf(1)
   const authenticator = { authenticate: async () => assert.fail('public routes must not authenticate') }
-  const gate = createGate({ clock, authenticator, limits })
+  const gate = new RequestGuard({ clock, authenticator, limits })
   const request = { headers: {}, connection: strangerConnection() }
   await gate.admit('GET /dashboard', request)
   for (let i = 0; i < 500; i++) {

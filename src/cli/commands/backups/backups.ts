@@ -10,7 +10,7 @@ import {
   type ActionWrapper,
   type FlagsOf,
   subcommand,
-  withConnection,
+  type withConnection,
   withOutput,
   withReport,
 } from '../../../client/options.ts'

@@ -8,7 +8,7 @@ import './support/prepare.ts'
 import { parseArgs } from 'node:util'
 import { silentLogger } from '../src/base/logging/log.ts'
 import { systemClock, systemFiles, systemRandom } from '../src/platform/index.ts'
-import { createVault, resolveUnlock } from '../src/storage/index.ts'
+import { Vault, resolveUnlock } from '../src/storage/index.ts'
 import { type Cleanup, freePort, makeHome, SHIPPED_SERVICES, p2p, startNode } from '../test/e2e/support/node-process.ts'
 import { fillTables } from './support/full-tables.ts'
 
@@ -63,7 +63,7 @@ export async function benchTables(entries: number, t: Cleanup): Promise<Measured
   const vaultPath = `${home.directory}/data/coordinator-1/vault`
   const needs = { files: systemFiles, random: systemRandom }
   const { unlock } = await resolveUnlock(needs, { vaultPath, plotPath: `${home.directory}/dist/services/plot` })
-  const vault = createVault(
+  const vault = new Vault(
     { ...needs, clock: systemClock, log: silentLogger },
     { path: vaultPath, unlock, createIfMissing: false },
   )

@@ -11,7 +11,7 @@ import { DatabaseSync } from 'node:sqlite'
 import { parseArgs } from 'node:util'
 import { silentLogger } from '../src/base/logging/log.ts'
 import { systemClock, systemFiles, systemRandom } from '../src/platform/index.ts'
-import { createVault } from '../src/storage/index.ts'
+import { Vault } from '../src/storage/index.ts'
 import { spread } from './support/spread.ts'
 
 export interface VaultBenchOptions {
@@ -36,7 +36,7 @@ const KEYS = 1000
 /** Runs each scenario once per round, so that background load affects them equally. */
 export async function benchVault({ rounds, seconds, directory }: VaultBenchOptions): Promise<VaultBenchRow[]> {
   const folder = await mkdtemp(join(directory, 'p2p-bench-vault-'))
-  const vault = createVault(
+  const vault = new Vault(
     { files: systemFiles, clock: systemClock, random: systemRandom, log: silentLogger },
     { path: join(folder, 'vault'), unlock: { kind: 'plot', secret: 'x'.repeat(100) }, createIfMissing: true },
   )

@@ -6,14 +6,7 @@ import { silentLogger } from '../base/logging/log.ts'
 import { createAuditTrail } from '../audit/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../platform/index.ts'
 import { restrictToOwner } from '../platform/os/index.ts'
-import {
-  createRecovery,
-  createVault,
-  plotJoinKey,
-  resolveUnlock,
-  type UnlockKey,
-  type Vault,
-} from '../storage/index.ts'
+import { createRecovery, Vault, plotJoinKey, resolveUnlock, type UnlockKey } from '../storage/index.ts'
 import { ETCD_MEMBERSHIP_KEY, ROLE_KEY, type StoredRole } from './control/stored-role.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import { migrateNodeFormats } from './migrations/local/node-formats.ts'
@@ -92,7 +85,7 @@ async function openVault(stack: ComponentStack, { config, unlock, log, signal, o
   await restrict(config.plotFile)
   await hideStateFromGit(files, config.stateDirectory, config.plotFile)
   const vault = await stack.start(
-    createVault(
+    new Vault(
       { files, clock, random, log },
       { path: config.storagePath, unlock: resolved.unlock, createIfMissing: true },
     ),

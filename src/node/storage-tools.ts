@@ -7,7 +7,7 @@ import { systemClock, systemFiles, systemRandom, trustSystemAuthorities } from '
 import {
   backupVault,
   createPlot,
-  createVault,
+  Vault,
   hideFromGit,
   hideFromRepository,
   importLegacyArchive,
@@ -194,7 +194,7 @@ async function importArchive(access: Access, archive: { file: string; unlock: Un
   })
   const stack = new ComponentStack(new AbortController().signal)
   const vault = await stack.start(
-    createVault(
+    new Vault(
       { ...needs, clock: systemClock, log: silentLogger },
       { path: access.storagePath, unlock, createIfMissing: true },
     ),

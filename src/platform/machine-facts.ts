@@ -10,6 +10,8 @@ import { bootId } from './boot-facts.ts'
 const READINGS_PER_LIMIT = 30
 const TICK_MS = 10
 
+export type MachineFacts = ReturnType<typeof createMachineFacts>
+
 /**
  * Returns functions that read information about this machine. They all use Node.js APIs and take less than a millisecond. Each call to
  * `createMachineFacts` creates a separate meter for `cpuPercent`.
@@ -23,6 +25,7 @@ export function createMachineFacts() {
     cpuCount: availableParallelism(),
     memory: lastKnown(createMemoryMeter()),
     cpuPercent,
+    /** Returns the 1, 5 and 15 minute load averages. Always zero on Windows. */
     loadAverage: () => loadavg() as [number, number, number],
     disk: diskFacts,
     networkInterfaces: interfaceFacts,
@@ -50,7 +53,7 @@ function createMemoryMeter(): () => { totalBytes: number; availableBytes: number
   }
 }
 
-/** Returns the size and free space of the file system that holds a path. */
+/** Returns the size and free space of the file system that holds a path. `freeBytes` is available to ordinary users. */
 export async function diskFacts(path: string): Promise<{ totalBytes: number; freeBytes: number }> {
   const { bsize, blocks, bavail } = await statfs(path)
   return { totalBytes: blocks * bsize, freeBytes: bavail * bsize }

@@ -8,7 +8,7 @@ export { type BackupDestination, directoryDestination } from './backup/backup-de
 export { storeBackup, clustersOf, newestBackup } from './backup/store-backup.ts'
 export { s3Destination } from './backup/s3-destination.ts'
 export { createRecovery } from './recovery.ts'
-export { createVault, type Vault, type VaultOptions } from './vault.ts'
+export { Vault, type VaultOptions } from './vault.ts'
 export { vaultExists } from './vault-file.ts'
 export {
   backupVault,

@@ -77,26 +77,6 @@ export interface VaultKeys extends Pick<VaultHeader, 'storageId' | 'slots'> {
   masterKey: Uint8Array
 }
 
-/** The encrypted storage of a node: see docs/internals/vault.md. */
-export interface Vault {
-  /** Usable after `start` resolves and until `stop` is called. */
-  readonly store: ControlStore
-  /** Aborted with a P2P_STORAGE_FAILED error when the disk fails. No more writes are acknowledged, and the node must exit. */
-  readonly failed: AbortSignal
-  /** @throws {StorageError} P2P_STORAGE_CLOSED */
-  status(): VaultStatus
-  /** Returns the recovery key, so that it can be shown to the user once. Available only in the process that created the vault. */
-  recoveryKey(): string | undefined
-  /** Compacts the journal into a new generation, if anything changed. @throws {StorageError} P2P_STORAGE_FULL, P2P_STORAGE_FAILED, P2P_STORAGE_CLOSED */
-  snapshot(): Promise<void>
-  /** Writes the current state to a new, verified vault file. @throws {StorageError} P2P_STORAGE_EXISTS, P2P_STORAGE_FULL, P2P_STORAGE_CLOSED */
-  backup(targetPath: string): Promise<void>
-  /** @throws {StorageError} P2P_STORAGE_CLOSED */
-  keys(): VaultKeys
-  /** Atomically re-encrypts the vault with other keys. @throws {StorageError} as {@link snapshot} does */
-  replaceKeys(keys: VaultKeys): Promise<void>
-}
-
 /** Parts of the vault that exist only while it is open. */
 interface OpenVault {
   header: VaultHeader
@@ -109,15 +89,11 @@ interface OpenVault {
 }
 
 /**
- * Creates the vault component. `start` opens or creates the vault file and holds its lock until `stop`.
+ * The encrypted storage of a node: see docs/internals/vault.md. `start` opens or creates the vault file and holds its lock until `stop`.
  * `start` throws {StorageError} P2P_STORAGE_LOCKED, P2P_STORAGE_NOT_FOUND, P2P_STORAGE_PERMISSIONS, P2P_STORAGE_UNLOCK_FAILED,
  * P2P_STORAGE_PASSWORD_INVALID, P2P_STORAGE_DAMAGED, P2P_STORAGE_UNSUPPORTED, P2P_STORAGE_FULL or P2P_STORAGE_FAILED.
  */
-export function createVault(needs: VaultNeeds, options: VaultOptions): Vault & Component {
-  return new FileVault(needs, options)
-}
-
-class FileVault implements Vault, Component {
+export class Vault implements Component {
   readonly name = 'vault'
   readonly #needs: VaultNeeds
   readonly #options: VaultOptions
@@ -136,10 +112,12 @@ class FileVault implements Vault, Component {
     this.#store = new VaultStore(options.path)
   }
 
+  /** Usable after `start` resolves and until `stop` is called. */
   get store(): ControlStore {
     return this.#store
   }
 
+  /** Aborted with a P2P_STORAGE_FAILED error when the disk fails. No more writes are acknowledged, and the node must exit. */
   get failed(): AbortSignal {
     return this.#failure.signal
   }
@@ -182,6 +160,7 @@ class FileVault implements Vault, Component {
     }
   }
 
+  /** @throws {StorageError} P2P_STORAGE_CLOSED */
   status(): VaultStatus {
     const { header, queue, snapshotRevision } = this.#opened()
     return {
@@ -199,25 +178,30 @@ class FileVault implements Vault, Component {
     }
   }
 
+  /** Returns the recovery key, so that it can be shown to the user once. Available only in the process that created the vault. */
   recoveryKey(): string | undefined {
     return this.#recoveryKey
   }
 
+  /** Compacts the journal into a new generation, if anything changed. @throws {StorageError} P2P_STORAGE_FULL, P2P_STORAGE_FAILED, P2P_STORAGE_CLOSED */
   async snapshot(): Promise<void> {
     await this.#compact(this.#opened())
   }
 
+  /** Writes the current state to a new, verified vault file. @throws {StorageError} P2P_STORAGE_EXISTS, P2P_STORAGE_FULL, P2P_STORAGE_CLOSED */
   async backup(targetPath: string): Promise<void> {
     const open = this.#opened()
     const { queue } = open
     await queue.exclusive(() => writeBackup(this.#needs, targetPath, open.header, open.masterKey, queue.state))
   }
 
+  /** @throws {StorageError} P2P_STORAGE_CLOSED */
   keys(): VaultKeys {
     const { header, masterKey } = this.#opened()
     return { masterKey, storageId: header.storageId, slots: header.slots }
   }
 
+  /** Atomically re-encrypts the vault with other keys. @throws {StorageError} as {@link snapshot} does */
   async replaceKeys(keys: VaultKeys): Promise<void> {
     await this.#compact(this.#opened(), keys)
   }

@@ -8,7 +8,7 @@ import { authoritySource, type CertificateAuthority, createCertificateAuthority 
 import { CredentialRenewer } from '../../pki/index.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import { createVault, restoreVault, type UnlockKey } from '../../storage/index.ts'
+import { Vault, restoreVault, type UnlockKey } from '../../storage/index.ts'
 import { ETCD_MEMBERSHIP_KEY } from '../control/stored-role.ts'
 import { entry } from '../trust/identity-options.ts'
 import { ComponentStack } from '../lifecycle.ts'
@@ -55,7 +55,7 @@ export async function drillBackup(
       bytes: sizeBytes,
     } = await restoreVault({ files, random }, file, unlock, path, clock.wallMs())
     const needs = { clock, random, log: silentLogger }
-    const { store } = await stack.start(createVault({ ...needs, files }, { path, unlock, createIfMissing: false }))
+    const { store } = await stack.start(new Vault({ ...needs, files }, { path, unlock, createIfMissing: false }))
     const report = { entries, revision, sizeBytes }
     if (await store.get(ETCD_MEMBERSHIP_KEY)) return { ...report, usesEtcd: true }
     if ((await store.get('pki/root')) === undefined) return report

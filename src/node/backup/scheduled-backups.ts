@@ -56,14 +56,6 @@ export interface BackupStatus {
   failure?: string
 }
 
-export interface ScheduledBackups extends Component {
-  status(): BackupStatus[]
-  /** Returns the problems that should raise an alert: a backup failed, or the last good backup is too old. */
-  findings(): Finding[]
-  /** Calls the listener after each scheduled or failed backup with the status of every destination. */
-  onEnd(listener: (status: BackupStatus[]) => void): void
-}
-
 const STATE = 'backup/state'
 const NODE_PREFIX = 'node:'
 const FIRST_AFTER_MS = 30_000
@@ -80,14 +72,7 @@ const PERIODS_MAX = 3
  * Backs up the vault periodically, and soon after essential changes. The vault is first copied to the local disk, so that commits never wait for the network. A separate process
  * then writes that snapshot to the destinations and verifies it.
  */
-export function createScheduledBackups(
-  needs: ScheduledBackupsNeeds,
-  options: ScheduledBackupsOptions,
-): ScheduledBackups {
-  return new VaultBackups(needs, options)
-}
-
-class VaultBackups implements ScheduledBackups {
+export class ScheduledBackups implements Component {
   readonly name = 'backups'
   readonly #needs: ScheduledBackupsNeeds
   readonly #options: ScheduledBackupsOptions
@@ -157,6 +142,7 @@ class VaultBackups implements ScheduledBackups {
     })
   }
 
+  /** Returns the problems that should raise an alert: a backup failed, or the last good backup is too old. */
   findings(): Finding[] {
     const nowMs = this.#needs.clock.wallMs()
     const oldestMs = nowMs - PERIODS_MAX * this.#options.everyMs
@@ -175,6 +161,7 @@ class VaultBackups implements ScheduledBackups {
     })
   }
 
+  /** Calls the listener after each scheduled or failed backup with the status of every destination. */
   onEnd(listener: (status: BackupStatus[]) => void): void {
     this.#listeners.push(listener)
   }

@@ -256,16 +256,15 @@ async function createBackups(
   { secretValue, essentials }: Pick<ScheduledBackupsNeeds, 'secretValue' | 'essentials'>,
 ): Promise<ScheduledBackups | undefined> {
   if (!backup && term.group) return undefined
-  const [{ createScheduledBackups }, { backupRunner }, { DEFAULT_SCHEDULE, nodeAsker, nodeChooser }] =
-    await Promise.all([
-      import('../backup/scheduled-backups.ts'),
-      import('../backup/backup-process.ts'),
-      import('../backup/node-destination.ts'),
-    ])
+  const [scheduled, { backupRunner }, { DEFAULT_SCHEDULE, nodeAsker, nodeChooser }] = await Promise.all([
+    import('../backup/scheduled-backups.ts'),
+    import('../backup/backup-process.ts'),
+    import('../backup/node-destination.ts'),
+  ])
   const fingerprint = ca.trust.ca_fingerprint
   const hasOtherCoordinators = term.group !== undefined
   const asker = nodeAsker({ clock, random, identity, membership: gossip, calls: services, hasOtherCoordinators })
-  return createScheduledBackups(
+  return new scheduled.ScheduledBackups(
     {
       clock,
       files,

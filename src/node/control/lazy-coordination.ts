@@ -1,7 +1,7 @@
 import type { Component } from '../../base/component.ts'
 import { RpcError } from '../../base/errors.ts'
 import { systemClock, whileLoading } from '../../platform/index.ts'
-import type { RenewableCredentials } from '../../pki/index.ts'
+import type { CredentialRenewer } from '../../pki/index.ts'
 import type { BuiltNode } from '../build-services.ts'
 import type { Coordination } from '../coordinators/coordination.ts'
 import type { NodeStorage } from '../open-storage.ts'
@@ -22,7 +22,7 @@ export class LazyCoordination implements Component {
   readonly #create: () => Promise<Coordination>
   readonly #isInvolved: boolean
   #loading: Promise<Coordination> | undefined
-  #credentials: RenewableCredentials | undefined
+  #credentials: CredentialRenewer | undefined
   #node: BuiltNode | undefined
   #isStopped = false
 
@@ -51,7 +51,7 @@ export class LazyCoordination implements Component {
   }
 
   /** Call this once the node has a certificate, and whenever the certificate or its acceptance changes. */
-  certified(credentials: RenewableCredentials): void {
+  certified(credentials: CredentialRenewer): void {
     this.#credentials = credentials
     const untilMs = systemClock.nowMs() + REFUSED_MS
     const isRefused = (): boolean => credentials.refusal() !== undefined && systemClock.nowMs() < untilMs

@@ -1,5 +1,4 @@
 import { fromBase64Url } from '../../base/binary/bytes.ts'
-import type { Component } from '../../base/component.ts'
 import { getJson, jsonValue, type StoreWrite, put } from '../../base/store/control-store.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { NodeRole } from '../../base/cluster/identity.ts'
@@ -7,9 +6,8 @@ import { SerialQueue } from '../../base/async/serial-queue.ts'
 import {
   CA_GUARD,
   ChangeCounter,
-  createElection,
+  Election,
   dropClusterEntries,
-  type Election,
   type EtcdClient,
   EtcdMember,
   type EtcdNeeds,
@@ -43,7 +41,7 @@ export class EtcdParticipant {
   stored: StoredEtcdMembership | undefined
   member: EtcdMember | undefined
   client: EtcdClient | undefined
-  election: (Election & Component) | undefined
+  election: Election | undefined
   /** Set on a coordinator that uses an external etcd. */
   changes: ChangeCounter | undefined
   /** The public keys of the last leader that this member has seen. With them, it accepts logins after a restart without a quorum. */
@@ -169,15 +167,15 @@ export class EtcdParticipant {
 
   /** Runs for leader if, and only if, this node is eligible. Must not be awaited during this node's own term. */
   updateCandidacy(): Promise<void> {
-    const { config, signal } = this.#options
+    const { config } = this.#options
     return this.#queue.run(async () => {
       const { keyspace, stored } = this
       const isEligible = canLead(stored && entryOf(stored.roster, config.nodeId)) && this.#needs.isFit()
       if (!keyspace || !isEligible || this.#withdrawals > 0) return this.#stopElection()
       if (this.election) return
       const lead = (term: EtcdTerm): Promise<void> => this.#needs.lead(term, keyspace)
-      this.election = createElection(this.#needs, keyspace, { nodeId: config.nodeId, lead })
-      await this.election.start(signal)
+      this.election = new Election(this.#needs, keyspace, { nodeId: config.nodeId, lead })
+      await this.election.start()
     })
   }
 

@@ -11,7 +11,7 @@ import {
   trustSystemAuthorities,
 } from '../../platform/index.ts'
 import { type Keyspace, moveOut, withRecoveredCopy, writeClusterBackup } from '../../storage/etcd/index.ts'
-import { createRecovery, createVault, type UnlockKey, type VaultReport } from '../../storage/index.ts'
+import { createRecovery, Vault, type UnlockKey, type VaultReport } from '../../storage/index.ts'
 import { ETCD_MEMBERSHIP_KEY } from '../control/stored-role.ts'
 import { ComponentStack } from '../lifecycle.ts'
 import { rootKeyEntryOf } from '../trust/identity-options.ts'
@@ -47,7 +47,7 @@ export async function backUpFromEtcd(
 export async function recoverCoordinator(config: NodeConfig, unlock: UnlockKey): Promise<{ removed: NodeId[] }> {
   const stack = new ComponentStack(new AbortController().signal)
   try {
-    const vault = await stack.start(createVault(needs, { path: config.storagePath, unlock, createIfMissing: false }))
+    const vault = await stack.start(new Vault(needs, { path: config.storagePath, unlock, createIfMissing: false }))
     const { store } = vault
     const membership = await getJson<StoredEtcdMembership>(store, ETCD_MEMBERSHIP_KEY)
     if (!membership || !isCoordinator(membership, config.nodeId)) {

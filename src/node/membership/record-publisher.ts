@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import { ADDRESSES_MAX, SEEDS_MAX } from '../../base/cluster/member.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Gossip } from '../../network/index.ts'
-import type { RenewableCredentials } from '../../pki/index.ts'
+import type { CredentialRenewer } from '../../pki/index.ts'
 import type { ContainerEngine, ServiceManager } from '../../runtime/index.ts'
 import { interfaceFacts } from '../../platform/index.ts'
 import { formatHostPort } from '../../transport/index.ts'
@@ -13,7 +13,7 @@ export interface RecordPublisherNeeds {
   gossip: Gossip
   services: Pick<ServiceManager, 'records' | 'onChange' | 'paused' | 'updating' | 'acknowledgedPauses'>
   engine?: Pick<ContainerEngine, 'health'> | undefined
-  credentials: Pick<RenewableCredentials, 'addressesChanged' | 'certificate' | 'onChange'>
+  credentials: Pick<CredentialRenewer, 'addressesChanged' | 'certificate' | 'onChange'>
   /** The port that this node listens on. */
   port: number
   publicAddress?: string | undefined

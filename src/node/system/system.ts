@@ -15,7 +15,7 @@ import { gossipStatsMethod, type GossipStatsNeeds } from './gossip-stats.ts'
 import { type PingNeeds, pingMethod } from './ping.ts'
 import { type NodeTasks, taskMethods } from '../../tasks/index.ts'
 import { RECALLED_MAX, SEALED_LENGTH_MAX } from '../../pki/index.ts'
-import type { MachineFacts } from './machine-facts.ts'
+import type { MachineFacts } from '../../platform/machine-facts.ts'
 import type { ServiceAccountRecord } from '../../base/cluster/member.ts'
 
 export interface SystemServiceNeeds {
@@ -172,7 +172,7 @@ export function createSystemService(needs: SystemServiceNeeds, options: SystemSe
             cpu_count: host.cpuCount,
             memory_total: host.memory().totalBytes,
             boot_time: Math.round(clock.wallMs() / 1_000 - host.uptimeSeconds()),
-            ...(host.bootId && { boot_id: await host.bootId() }),
+            boot_id: await host.bootId(),
             disk_usage: await diskUsage(host, options.statePath),
             network_interfaces: host.networkInterfaces().map((fact) => ({
               name: fact.name,

@@ -20,7 +20,7 @@ import {
   followAuthority,
   RevocationLog,
 } from '../../pki/coordinator/index.ts'
-import type { CertificateSource, RenewableCredentials } from '../../pki/index.ts'
+import type { CertificateSource, CredentialRenewer } from '../../pki/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { createRecovery } from '../../storage/index.ts'
 import type { Term } from '../control/term.ts'
@@ -46,7 +46,7 @@ export interface Authority {
   /** Components used by the HTTP API. */
   api: Partial<HttpApiNeeds>
   /** Makes the node's own certificate follow revocations and CA rotations. @returns a function that stops this */
-  certify(credentials: RenewableCredentials): () => void
+  certify(credentials: CredentialRenewer): () => void
   /** Reapplies revocations that were lost when the coordinator was restored from an older backup. */
   recallRevocations(records: readonly string[]): Promise<void>
   /** Returns a component that keeps revocations, token keys and service accounts in this node's gossip record up to date. */

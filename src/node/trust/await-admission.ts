@@ -1,6 +1,6 @@
 import { abortAfter, type Clock } from '../../base/time.ts'
 import type { Peers } from '../../base/cluster/peer.ts'
-import type { RenewableCredentials } from '../../pki/index.ts'
+import type { CredentialRenewer } from '../../pki/index.ts'
 
 /** If no coordinator responds within this time, the node starts with its stored state. */
 const RESPONSE_MS_MAX = 3_000
@@ -8,7 +8,7 @@ const RESPONSE_MS_MAX = 3_000
 export interface AdmissionNeeds {
   clock: Clock
   peers: Pick<Peers, 'open'>
-  credentials: Pick<RenewableCredentials, 'refusal' | 'accepted'>
+  credentials: Pick<CredentialRenewer, 'refusal' | 'accepted'>
 }
 
 /**

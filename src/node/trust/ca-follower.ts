@@ -1,11 +1,11 @@
 import type { Component } from '../../base/component.ts'
 import { mayLead } from '../../base/cluster/leader.ts'
 import type { Member, Membership } from '../../base/cluster/member.ts'
-import type { RenewableCredentials } from '../../pki/index.ts'
+import type { CredentialRenewer } from '../../pki/index.ts'
 
 export interface CaFollowerNeeds {
   membership: Membership
-  credentials: Pick<RenewableCredentials, 'trust' | 'trustMayHaveChanged'>
+  credentials: Pick<CredentialRenewer, 'trust' | 'trustMayHaveChanged'>
 }
 
 /**

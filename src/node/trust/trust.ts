@@ -2,7 +2,7 @@ import type { Component } from '../../base/component.ts'
 import type { RevocationList } from '../../base/secrets/credentials.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import { createMemberRevocations, type Gossip, type MemberRevocations } from '../../network/index.ts'
-import { createWorkerCredentials, type RenewableCredentials } from '../../pki/index.ts'
+import { createWorkerCredentials, type CredentialRenewer } from '../../pki/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { dialUnverified } from '../../transport/index.ts'
 import type { Control } from '../control/control.ts'
@@ -19,7 +19,7 @@ import { findMachineJoinSecret } from './state-files.ts'
 
 /** The node's credentials and revocation list. */
 export interface Trust {
-  credentials: RenewableCredentials
+  credentials: CredentialRenewer
   revocations: RevocationList
   /** Returns the coordinators' `host:port` addresses, configured addresses first. */
   coordinators: () => readonly string[]
@@ -87,7 +87,7 @@ export async function establishTrust(
  */
 function followOwnAuthority(
   control: Control,
-  credentials: RenewableCredentials,
+  credentials: CredentialRenewer,
   followed: MemberRevocations,
 ): RevocationList {
   const listeners = new Listeners()

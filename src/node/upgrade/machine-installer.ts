@@ -9,7 +9,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import { explainSystemError } from '../../base/system/system-errors.ts'
 import type { Clock } from '../../base/time.ts'
 import { VERSION } from '../../base/version.ts'
-import type { RenewableCredentials } from '../../pki/index.ts'
+import type { CredentialRenewer } from '../../pki/index.ts'
 import { systemFiles as files } from '../../platform/index.ts'
 import type { Architecture } from '../../base/system/architecture.ts'
 import type { MachineInstaller, ReleaseDownload } from '../../api/index.ts'
@@ -33,7 +33,7 @@ const MACHINES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarc
 
 export interface MachineInstallerNeeds {
   enrolment: Pick<Enrolment, 'checkDownload'>
-  identity: Pick<RenewableCredentials, 'keyPins'>
+  identity: Pick<CredentialRenewer, 'keyPins'>
   clock: Clock
   log: Logger
 }

@@ -1,14 +1,14 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { CertificateAuthority } from './certificate-authority.ts'
 import type { CertificateSource } from '../credentials/certificate-source.ts'
-import type { RenewableCredentials } from '../credentials/renewable-credentials.ts'
+import type { CredentialRenewer } from '../credentials/credential-renewer.ts'
 import { canonicalAddress, isHostName } from '../address.ts'
 
 /** Names and addresses at which a coordinator is always reachable from its own machine. */
 const LOCAL_NAMES = { dnsNames: ['localhost'], ipAddresses: ['127.0.0.1', '::1'] }
 
 /** Renews a coordinator's certificate when its own CA revokes it or is rotated. @returns a function that stops this */
-export function followAuthority(ca: CertificateAuthority, credentials: RenewableCredentials): () => void {
+export function followAuthority(ca: CertificateAuthority, credentials: CredentialRenewer): () => void {
   const renewIfRevoked = (): void => {
     if (ca.revocations.isRevoked(credentials.certificate().serial)) credentials.renewNow()
   }

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts'
 import { backoffMs } from '../../base/async/backoff.ts'
 import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
-import type { TlsMaterial } from '../../base/secrets/credentials.ts'
+import type { Credentials, TlsMaterial } from '../../base/secrets/credentials.ts'
 import { codeOf, messageOf, PkiError } from '../../base/errors.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import type { NodeId, NodeIdentity, NodeRole } from '../../base/cluster/identity.ts'
@@ -19,7 +19,6 @@ import {
   type StoredIdentity,
   toKeyPem,
 } from './identity-store.ts'
-import type { CoordinatorRejection, IdentityTrust, RenewableCredentials } from './renewable-credentials.ts'
 import { renewalTimeMs } from './renewal-schedule.ts'
 import { rootFingerprints } from '../succession.ts'
 import type { JoinStatus } from './join-status.ts'
@@ -71,6 +70,21 @@ export interface CredentialRenewerOptions {
   onWaiting?: (waiting: JoinStatus) => void
 }
 
+export interface CoordinatorRejection {
+  reason: string
+  /** Set if another machine has this node's identity, so that manual approval is required. */
+  isCopy?: boolean
+  /** The only coordinator to ask for the next certificate, apart from the leader that it names. */
+  renewFrom?: string | undefined
+}
+
+export interface IdentityTrust {
+  /** Fingerprints of the roots. */
+  roots: string[]
+  /** Key identifier of the issuing CA of the node's certificate, hex. */
+  issuerId: string
+}
+
 interface ActiveCertificate {
   stored: StoredIdentity
   facts: CertificateFacts & { identity: NodeIdentity }
@@ -78,8 +92,8 @@ interface ActiveCertificate {
   renewAtMs: number
 }
 
-/** Implements {@link RenewableCredentials} over any {@link CertificateSource}. */
-export class CredentialRenewer implements RenewableCredentials, Component {
+/** Implements {@link CredentialRenewer} over any {@link CertificateSource}. */
+export class CredentialRenewer implements Credentials, Component {
   readonly name = 'identity'
   readonly #needs: CredentialRenewerNeeds
   readonly #source: CertificateSource
@@ -136,6 +150,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
     return this.#now().stored
   }
 
+  /** Returns the node identity in the certificate. */
   identity(): NodeIdentity {
     return this.#now().facts.identity
   }
@@ -148,21 +163,25 @@ export class CredentialRenewer implements RenewableCredentials, Component {
     return this.#listeners.add(listener)
   }
 
+  /** Call this when the machine's addresses or names may have changed. If they did change, the certificate is renewed. */
   addressesChanged(): void {
     this.#hasGivenUp = false
     this.#wake?.()
   }
 
+  /** Call this when the CA may have changed. The node polls the coordinator until it responds, then applies any change. */
   trustMayHaveChanged(): void {
     this.#isTrustStale = true
     this.#trustFailures = 0
     this.#wake?.()
   }
 
+  /** Roots that the node trusts, and the issuing CA of its certificate. */
   trust(): IdentityTrust {
     return this.#now().trust
   }
 
+  /** Renews immediately, for example after a revocation or at a user's request. Retries while no coordinator responds. */
   renewNow(): void {
     this.#isRenewalRequested = true
     this.#expedite()
@@ -173,6 +192,7 @@ export class CredentialRenewer implements RenewableCredentials, Component {
     this.addressesChanged()
   }
 
+  /** Call this when a coordinator rejects the node. The node determines the reason and requests to rejoin. */
   notAccepted({ reason, isCopy = false, renewFrom }: CoordinatorRejection): void {
     this.#renewFrom = renewFrom ?? this.#renewFrom
     if (this.#acceptance.refusal) return
@@ -182,14 +202,20 @@ export class CredentialRenewer implements RenewableCredentials, Component {
     this.#expedite()
   }
 
+  /** Returns why the cluster currently rejects the node, if it does. */
   refusal(): NodeRefusal | undefined {
     return this.#acceptance.refusal
   }
 
+  /** Resolves once the cluster accepts the node. @throws {PkiError} P2P_PKI_REJECTED if an admin rejects it; the signal's reason if aborted */
   accepted(signal: AbortSignal): Promise<void> {
     return this.#acceptance.wait(signal)
   }
 
+  /**
+   * Returns pins for the current and next keys, so that they remain valid after a renewal (RFC 7469 section 2.5).
+   * @returns `sha256//` followed by the base64 SHA-256 of each public key, the format of curl's `--pinnedpubkey`
+   */
   async keyPins(): Promise<string[]> {
     // Read the next key before the current key. If a renewal happens between the two reads, the next key becomes the current key, so the
     // result is still correct.

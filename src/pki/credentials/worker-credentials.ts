@@ -1,8 +1,6 @@
-import type { Component } from '../../base/component.ts'
 import type { CertificateSource } from './certificate-source.ts'
 import { EnrolmentClient, type EnrolmentClientNeeds, type EnrolmentClientOptions } from './enrolment-client.ts'
 import { type CredentialRenewerNeeds, type CredentialRenewerOptions, CredentialRenewer } from './credential-renewer.ts'
-import type { RenewableCredentials } from './renewable-credentials.ts'
 
 export interface WorkerCredentialsNeeds extends CredentialRenewerNeeds, EnrolmentClientNeeds {
   /** Returns this node's own CA while the node leads the cluster. That CA is then used instead of the network. */
@@ -19,7 +17,7 @@ export type WorkerCredentialsOptions = CredentialRenewerOptions & EnrolmentClien
 export function createWorkerCredentials(
   needs: WorkerCredentialsNeeds,
   options: WorkerCredentialsOptions,
-): RenewableCredentials & Component {
+): CredentialRenewer {
   // A node that can lead is promoted by the leader's decision, never at its own request.
   const client = new EnrolmentClient(needs, { ...options, role: needs.ownAuthority ? 'worker' : options.role })
   const current = (): CertificateSource => needs.ownAuthority?.() ?? client

@@ -8,7 +8,7 @@ import { keysOf } from './key-names.ts'
 import { type Keyspace, stateProblem } from './keyspace.ts'
 import { grantLease, revokeLease } from './leases.ts'
 import type { EtcdNeeds } from './needs.ts'
-import { LEASE_S, LeasedTerm, type EtcdTerm } from './term.ts'
+import { LEASE_S, EtcdTerm } from './term.ts'
 import {
   changedAt,
   createdAt,
@@ -39,37 +39,22 @@ export interface ElectionOptions {
   lead: (term: EtcdTerm) => Promise<void>
 }
 
-export interface Election {
-  /** The leader, as etcd last showed it. Undefined if there is none or etcd does not respond. */
-  readonly leader: { nodeId: NodeId; term: number } | undefined
-  /** Why this node cannot take part in elections, with the fix. */
-  readonly problem: string | undefined
-  /** @returns a function that removes the listener */
-  onChange(listener: () => void): () => void
-}
-
 type ElectionNeeds = Pick<EtcdNeeds, 'clock' | 'random' | 'log'>
 type Ballot = Record<'leader' | 'term' | 'successor' | 'ready', KeyValue | undefined>
 
-/** Creates the component that stands for election whenever there is no leader. `start` does not wait for etcd and never fails. */
-export function createElection(
-  needs: ElectionNeeds,
-  keyspace: Keyspace,
-  options: ElectionOptions,
-): Election & Component {
-  return new LeaseElection(needs, keyspace, options)
-}
-
-class LeaseElection implements Election, Component {
+/** Stands for election whenever there is no leader. `start` does not wait for etcd and never fails. */
+export class Election implements Component {
   readonly name = 'election'
-  leader: Election['leader']
+  /** The leader, as etcd last showed it. Undefined if there is none or etcd does not respond. */
+  leader: { nodeId: NodeId; term: number } | undefined
+  /** Why this node cannot take part in elections, with the fix. */
   problem: string | undefined
   readonly #needs: ElectionNeeds
   readonly #keyspace: Keyspace
   readonly #options: ElectionOptions
   readonly #listeners = new Listeners()
   readonly #stopped = new AbortController()
-  #term: LeasedTerm | undefined
+  #term: EtcdTerm | undefined
   #warnAtMs: number | undefined
   #running: Promise<void> | undefined
 
@@ -89,13 +74,14 @@ class LeaseElection implements Election, Component {
     await this.#running
   }
 
+  /** @returns a function that removes the listener */
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener)
   }
 
   async #run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      let term: LeasedTerm | undefined
+      let term: EtcdTerm | undefined
       try {
         term = await this.#runForLeader(signal)
       } catch (error) {
@@ -106,7 +92,7 @@ class LeaseElection implements Election, Component {
     }
   }
 
-  async #runForLeader(signal: AbortSignal): Promise<LeasedTerm | undefined> {
+  async #runForLeader(signal: AbortSignal): Promise<EtcdTerm | undefined> {
     const { nodeId } = this.#options
     const ballot = await this.#read(signal)
     const problem = stateProblem(this.#keyspace, ballot.ready)
@@ -140,7 +126,7 @@ class LeaseElection implements Election, Component {
   }
 
   /** Creates the leader key and raises the term in one transaction, provided that nothing has changed since the ballot was read. */
-  async #campaign(ballot: Ballot, signal: AbortSignal): Promise<LeasedTerm | undefined> {
+  async #campaign(ballot: Ballot, signal: AbortSignal): Promise<EtcdTerm | undefined> {
     const { client } = this.#keyspace
     const keys = keysOf(this.#keyspace)
     const number = Number(textOf(ballot.term) ?? 0) + 1
@@ -155,10 +141,10 @@ class LeaseElection implements Election, Component {
     })
     if (!response.succeeded) return undefined
     const electionResult = { number, leaseId, sinceMs, createRevision: revisionOf(response) }
-    return new LeasedTerm(this.#needs, this.#keyspace, electionResult)
+    return new EtcdTerm(this.#needs, this.#keyspace, electionResult)
   }
 
-  async #serve(term: LeasedTerm): Promise<void> {
+  async #serve(term: EtcdTerm): Promise<void> {
     const { log } = this.#needs
     const { nodeId, lead } = this.#options
     this.#term = term

@@ -1,6 +1,6 @@
 export { ChangeCounter, type SeenChanges } from './change-counter.ts'
 export { createEtcdClient, type EtcdAddress, type EtcdClient } from './client.ts'
-export { createElection, type Election } from './election.ts'
+export { Election } from './election.ts'
 export { checkExternalEtcd, inspectEtcd } from './health.ts'
 export { type Keyspace, readClusterEntries } from './keyspace.ts'
 export { EtcdMember } from './member.ts'

@@ -18,24 +18,6 @@ const HOLD_MS = LEASE_S * 1000 - 1_000
 /** Limit for each request that releases the lease. If it fails, the lease expires by itself. */
 const RELEASE_MS = 1_500
 
-/** The period during which this node is the leader. */
-export interface EtcdTerm {
-  /** Higher than the number of every earlier term. */
-  readonly number: number
-  /** The cluster's state. After the term, every call throws P2P_CLUSTER_NO_LEADER. */
-  readonly store: ControlStore
-  /** Aborted when the term ends. The reason is a P2P_CLUSTER_NO_LEADER error. */
-  readonly signal: AbortSignal
-  /** Whether the term still lasts. Unlike `signal`, this is correct immediately after the process was frozen. */
-  isCurrent(): boolean
-  /**
-   * Ends the term and frees the lease. Never rejects.
-   * @param reason a lower-case clause
-   * @param successor the only node that may be elected during the next 5 s
-   */
-  resign(reason: string, successor?: NodeId): Promise<void>
-}
-
 export interface ElectionWin {
   number: number
   leaseId: string
@@ -45,11 +27,13 @@ export interface ElectionWin {
   sinceMs: number
 }
 
-/** A term that renews its lease until it ends. */
-export class LeasedTerm implements EtcdTerm, Fence {
+/** The period during which this node is the leader. It renews its lease until it ends. */
+export class EtcdTerm implements Fence {
+  /** Higher than the number of every earlier term. */
   readonly number: number
   readonly key: string
   readonly createRevision: number
+  /** The cluster's state. After the term, every call throws P2P_CLUSTER_NO_LEADER. */
   readonly store: ControlStore
   /** Whether the term ended through {@link resign}. */
   hasResigned = false
@@ -74,6 +58,7 @@ export class LeasedTerm implements EtcdTerm, Fence {
     this.store = new EtcdStore(needs, keyspace, this)
   }
 
+  /** Aborted when the term ends. The reason is a P2P_CLUSTER_NO_LEADER error. */
   get signal(): AbortSignal {
     return this.#ended.signal
   }
@@ -83,6 +68,7 @@ export class LeasedTerm implements EtcdTerm, Fence {
     this.#watchExpiry()
   }
 
+  /** Whether the term still lasts. Unlike `signal`, this is correct immediately after the process was frozen. */
   isCurrent(): boolean {
     if (this.#needs.clock.nowMs() >= this.#untilMs) {
       const cause = this.#lastFailure ?? 'etcd or this node was stalled'
@@ -100,6 +86,11 @@ export class LeasedTerm implements EtcdTerm, Fence {
     this.#ended.abort(noLeader(reason))
   }
 
+  /**
+   * Ends the term and frees the lease. Never rejects.
+   * @param reason a lower-case clause
+   * @param successor the only node that may be elected during the next 5 s
+   */
   resign(reason: string, successor?: NodeId): Promise<void> {
     this.hasResigned ||= !this.signal.aborted
     this.end(reason, successor)

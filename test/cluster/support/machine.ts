@@ -12,14 +12,14 @@ import {
   type VerifiedChains,
   type Gossip,
 } from '../../../src/network/index.ts'
-import type { RenewableCredentials } from '../../../src/pki/index.ts'
+import type { CredentialRenewer } from '../../../src/pki/index.ts'
 import { SimulatedDisk, SimulatedRandom } from '../../../src/testing/index.ts'
 import type { Vault } from '../../../src/storage/index.ts'
 import { openVault, VAULT_PATH } from '../../unit/storage/support.ts'
 
 /** The credentials that a process presents to its peers, and the state it uses to verify theirs. */
 export interface Identity {
-  credentials: RenewableCredentials
+  credentials: CredentialRenewer
   revocations: RevocationList
   signer: NodeSigner
   verifier: NodeVerifier
@@ -89,7 +89,7 @@ export class Machine {
   }
 
   identify(
-    credentials: RenewableCredentials,
+    credentials: CredentialRenewer,
     revocations: RevocationList,
     { clock, chains }: { clock: Clock; chains: VerifiedChains },
   ): Identity {

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import type { PeerChannel } from '../../../src/base/cluster/peer.ts'
 import { type ApiRequest, callApi } from '../../../src/client/session/api-client.ts'
 import { createGossip, createRecordSigner, createRecordVerifier } from '../../../src/network/index.ts'
-import type { RenewableCredentials } from '../../../src/pki/index.ts'
+import type { CredentialRenewer } from '../../../src/pki/index.ts'
 import { dialUnverified } from '../../../src/transport/index.ts'
 import { certifyWorker, openPeersOf } from '../support/certified-worker.ts'
 import { eventually, makeHome, p2pRunner, SHIPPED_SERVICES } from '../support/node-process.ts'
@@ -60,7 +60,7 @@ async function setUp(t: TestContext) {
 /** Gossips a record that claims to be `claimed`, signed with the rogue's own key. */
 async function claim(
   t: TestContext,
-  { identity, port }: { identity: RenewableCredentials; port: number },
+  { identity, port }: { identity: CredentialRenewer; port: number },
   claimed: { nodeId: string; role: 'worker' | 'coordinator' },
 ) {
   const { transport, peers, cluster, needs } = await openPeersOf(t, identity)

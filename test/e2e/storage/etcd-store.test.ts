@@ -8,7 +8,7 @@ import { transactSteps } from '../../../src/base/store/transact-steps.ts'
 import { EtcdStore } from '../../../src/storage/etcd/etcd-store.ts'
 import {
   clearKeyspace,
-  createElection,
+  Election,
   createEtcdClient,
   dropClusterEntries,
   type EtcdClient,
@@ -20,7 +20,7 @@ import {
 } from '../../../src/storage/etcd/index.ts'
 import { keysOf } from '../../../src/storage/etcd/key-names.ts'
 import { encode, prefixRange, type RangeResponse, revisionOf } from '../../../src/storage/etcd/wire.ts'
-import { createVault, listVault, readVaultEntries, type UnlockKey } from '../../../src/storage/index.ts'
+import { Vault, listVault, readVaultEntries, type UnlockKey } from '../../../src/storage/index.ts'
 import { controlStoreSuite } from '../../contract/control-store.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { bytesOf, refusal, textOf } from '../../unit/storage/support.ts'
@@ -170,7 +170,7 @@ describe('with one etcd member', { skip }, () => {
         numbers.push(number)
         throw new Error('cannot start')
       }
-      await scope.start(createElection(needs, await readyKeyspace(scope, client), { nodeId: 'a', lead }))
+      await scope.start(new Election(needs, await readyKeyspace(scope, client), { nodeId: 'a', lead }))
       await eventually(() => numbers.length === 2)
       assert.ok((numbers[1] as number) > (numbers[0] as number))
     })
@@ -288,7 +288,7 @@ describe('with one etcd member', { skip }, () => {
         expected,
       )
       await vault.stop()
-      const reopened = await scope.start(createVault(needs, { path, unlock, createIfMissing: false }))
+      const reopened = await scope.start(new Vault(needs, { path, unlock, createIfMissing: false }))
       assert.deepEqual(await keysIn(reopened.store), expected)
     })
 

@@ -10,7 +10,7 @@ import { codeOf } from '../../../src/base/errors.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
 import { systemFiles } from '../../../src/platform/system-files.ts'
 import { systemRandom } from '../../../src/platform/system-random.ts'
-import { createVault } from '../../../src/storage/index.ts'
+import { Vault } from '../../../src/storage/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const SECRET = 'the-password-of-a-plot'.repeat(4)
@@ -26,7 +26,7 @@ const WRITER = `
   import { systemClock } from ${moduleText('../../../src/platform/system-clock.ts')}
   import { systemFiles } from ${moduleText('../../../src/platform/system-files.ts')}
   import { systemRandom } from ${moduleText('../../../src/platform/system-random.ts')}
-  import { createVault } from ${moduleText('../../../src/storage/index.ts')}
+  import { Vault } from ${moduleText('../../../src/storage/index.ts')}
   const [path, secret, canary, diesIn, writers] = process.argv.slice(1)
   let left = Number(diesIn)
   const die = () => process.kill(process.pid, 'SIGKILL')
@@ -55,7 +55,7 @@ const WRITER = `
     remove: before(systemFiles.remove),
     syncDirectory: before(systemFiles.syncDirectory),
   }
-  const vault = createVault(
+  const vault = new Vault(
     { files, clock: systemClock, random: systemRandom, log: silentLogger },
     { path, unlock: { kind: 'plot', secret }, createIfMissing: true },
   )
@@ -121,8 +121,8 @@ async function expectAll(path: string, acknowledged: ReadonlySet<number>): Promi
   }
 }
 
-async function open(path: string): Promise<ReturnType<typeof createVault>> {
-  const vault = createVault(
+async function open(path: string): Promise<Vault> {
+  const vault = new Vault(
     { files: systemFiles, clock: systemClock, random: systemRandom, log: silentLogger },
     { path, unlock: { kind: 'plot', secret: SECRET }, createIfMissing: true },
   )

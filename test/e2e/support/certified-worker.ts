@@ -1,6 +1,6 @@
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { RevocationList } from '../../../src/base/secrets/credentials.ts'
-import { createWorkerCredentials, type RenewableCredentials } from '../../../src/pki/index.ts'
+import { createWorkerCredentials, type CredentialRenewer } from '../../../src/pki/index.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
 import { createPeers, createTransport, dialUnverified } from '../../../src/transport/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
@@ -13,7 +13,7 @@ export const realNeeds = { clock: systemClock, random: systemRandom, log: silent
 export async function certifyWorker(
   t: Cleanup,
   { port, nodeId, token }: { port: number; nodeId: string; token: string },
-): Promise<RenewableCredentials> {
+): Promise<CredentialRenewer> {
   const identity = createWorkerCredentials(
     { ...realNeeds, store: new MemoryStore(), dial: dialUnverified },
     {
@@ -35,10 +35,7 @@ export async function certifyWorker(
 const REVOKES_NOTHING: RevocationList = { isRevoked: () => false, onChange: () => () => {} }
 
 /** Opens the worker's peer transport, with real TLS and no restrictions on what it sends. */
-export async function openPeersOf(
-  t: Cleanup,
-  identity: Pick<RenewableCredentials, 'current' | 'onChange' | 'identity'>,
-) {
+export async function openPeersOf(t: Cleanup, identity: Pick<CredentialRenewer, 'current' | 'onChange' | 'identity'>) {
   const { cluster, nodeId } = identity.identity()
   const needs = { ...realNeeds, credentials: identity, revocations: REVOKES_NOTHING }
   const transport = createTransport(needs, { bindAddress: '127.0.0.1', port: 0, cluster })

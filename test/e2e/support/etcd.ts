@@ -13,7 +13,7 @@ import { createPeerAuthority, issuePeerCertificate } from '../../../src/pki/coor
 import { systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import {
   addLearner,
-  createElection,
+  Election,
   createEtcdClient,
   type EtcdClient,
   EtcdMember,
@@ -24,7 +24,7 @@ import {
   promoteMember,
   type EtcdTerm,
 } from '../../../src/storage/etcd/index.ts'
-import { createVault, type UnlockKey } from '../../../src/storage/index.ts'
+import { Vault, type UnlockKey } from '../../../src/storage/index.ts'
 import { isLeftOut } from './left-out.ts'
 import { freePort } from '../../support/free-port.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -108,7 +108,7 @@ export function plotKey(name: string): UnlockKey {
 export async function openVault(scope: Scope, name: string) {
   const path = join(temporaryDirectory(scope), 'vault')
   const unlock = plotKey(name)
-  return { path, unlock, vault: await scope.start(createVault(needs, { path, unlock, createIfMissing: true })) }
+  return { path, unlock, vault: await scope.start(new Vault(needs, { path, unlock, createIfMissing: true })) }
 }
 
 export function newKeyspace(client: EtcdClient): Keyspace {
@@ -135,7 +135,7 @@ export async function stand(scope: Scope, keyspace: Keyspace, nodeId: string, cl
     terms.push(term)
     await once(term.signal, 'abort')
   }
-  const election = await scope.start(createElection({ ...needs, clock }, keyspace, { nodeId, lead }))
+  const election = await scope.start(new Election({ ...needs, clock }, keyspace, { nodeId, lead }))
   return { election, terms, term: () => eventually(() => terms.find((term) => term.isCurrent())) }
 }
 

@@ -16,7 +16,7 @@ import { loadConfig } from '../../../src/config/index.ts'
 import { storeRole } from '../../../src/node/control/stored-role.ts'
 import { readCertificate } from '../../../src/pki/index.ts'
 import { systemClock, systemFiles as files, systemRandom as random } from '../../../src/platform/index.ts'
-import { createPlot, createVault, generatePlot, type UnlockKey } from '../../../src/storage/index.ts'
+import { createPlot, Vault, generatePlot, type UnlockKey } from '../../../src/storage/index.ts'
 import { startProvider } from '../access/support/stub-provider.ts'
 import { type FakeUser, fakeUser } from '../cli/fake-context.ts'
 import { problem, stubNode, type StubNode, type TestAuthority, testAuthority } from '../cli/stub-node.ts'
@@ -80,7 +80,7 @@ async function lockVault(t: TestContext, user: FakeUser): Promise<void> {
 
 async function createTestVault(user: FakeUser, unlock: UnlockKey, more: StoreWrite[] = []): Promise<void> {
   const options = { path: join(user.folder, VAULT), unlock, createIfMissing: true }
-  const vault = createVault({ files, random, clock: systemClock, log: silentLogger }, options)
+  const vault = new Vault({ files, random, clock: systemClock, log: silentLogger }, options)
   await vault.start(new AbortController().signal)
   await vault.store.transact({
     operations: [{ type: 'put', key: 'certs/coordinator_cert.cer', value: Buffer.from(authority.ca) }, ...more],

@@ -20,7 +20,7 @@ import type {
   EnrolmentDial,
   EnrolmentSession,
   FetchChallenge,
-  RenewableCredentials,
+  CredentialRenewer,
   ResolveHost,
 } from '../../../src/pki/index.ts'
 import { splitCertificates } from '../../../src/pki/x509/pem.ts'
@@ -48,7 +48,7 @@ export interface Coordinator {
   log: RecordingLogger
   ca: CertificateAuthority
   bans: Bans
-  identity: RenewableCredentials
+  identity: CredentialRenewer
   enrolment: Enrolment & TrustAdmin & Component
   /** Set to change what the next connections look like. */
   network: { isUp: boolean; remoteAddress: string; exporter?: Uint8Array }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { tmpdir } from 'node:os'
 import { test } from 'node:test'
-import type { MachineFacts } from '../../../src/node/system/machine-facts.ts'
+import type { MachineFacts } from '../../../src/platform/machine-facts.ts'
 import { createCpuMeter } from '../../../src/platform/machine-facts.ts'
 import { createMachineFacts, interfaceFacts } from '../../../src/platform/index.ts'
 import { isTunnelInterface, temporaryAddresses } from '../../../src/platform/interface-facts.ts'

@@ -1,7 +1,7 @@
 import type { Random } from '../../../src/base/random.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { ErrorCode } from '../../../src/base/errors.ts'
-import { createVault, type UnlockKey, type VaultOptions } from '../../../src/storage/index.ts'
+import { Vault, type UnlockKey, type VaultOptions } from '../../../src/storage/index.ts'
 import { SimulatedDisk } from '../../../src/testing/simulated-disk.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
@@ -14,7 +14,7 @@ export interface World {
   disk: SimulatedDisk
   clock: ManualClock
   random: Random
-  needs: Parameters<typeof createVault>[0]
+  needs: ConstructorParameters<typeof Vault>[0]
 }
 
 export function world(seed = 1): World {
@@ -25,11 +25,8 @@ export function world(seed = 1): World {
 }
 
 /** A started vault on the simulated disk. */
-export async function openVault(
-  { needs }: Pick<World, 'needs'>,
-  options: Partial<VaultOptions> = {},
-): Promise<ReturnType<typeof createVault>> {
-  const vault = createVault(needs, { path: VAULT_PATH, unlock: PLOT_KEY, createIfMissing: true, ...options })
+export async function openVault({ needs }: Pick<World, 'needs'>, options: Partial<VaultOptions> = {}): Promise<Vault> {
+  const vault = new Vault(needs, { path: VAULT_PATH, unlock: PLOT_KEY, createIfMissing: true, ...options })
   await vault.start(new AbortController().signal)
   return vault
 }

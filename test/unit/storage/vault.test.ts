@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { type ChangeEvent, put } from '../../../src/base/store/control-store.ts'
 import type { OpenFile, OpenMode } from '../../../src/base/files.ts'
 import { type Logger, silentLogger } from '../../../src/base/logging/log.ts'
-import { createVault, generatePlot, type UnlockKey, verifyVault } from '../../../src/storage/index.ts'
+import { Vault, generatePlot, type UnlockKey, verifyVault } from '../../../src/storage/index.ts'
 import { formatRecoveryKey } from '../../../src/storage/vault/recovery-key.ts'
 import { SimulatedDisk } from '../../../src/testing/simulated-disk.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
@@ -108,7 +108,7 @@ test('a vault cannot be opened twice at the same time', async () => {
 test('a failed start leaves the lock free, and an aborted one does nothing', async () => {
   const w = world()
   const options = { path: VAULT_PATH, unlock: PLOT_KEY, createIfMissing: true }
-  await assert.rejects(createVault(w.needs, options).start(AbortSignal.abort(new Error('stopped'))), /stopped/)
+  await assert.rejects(new Vault(w.needs, options).start(AbortSignal.abort(new Error('stopped'))), /stopped/)
   assert.deepEqual(await w.disk.list('/data'), [])
   await (await openVault(w)).stop()
 })
@@ -122,7 +122,7 @@ test('rejects a vault that other users can read, and suggests a fix', async () =
 
 test('rejects every operation while not running, and allows stop at any time', async () => {
   const w = world()
-  const vault = createVault(w.needs, { path: VAULT_PATH, unlock: PLOT_KEY, createIfMissing: true })
+  const vault = new Vault(w.needs, { path: VAULT_PATH, unlock: PLOT_KEY, createIfMissing: true })
   const isRefused = async (): Promise<void> => {
     const closed = refusal('P2P_STORAGE_CLOSED')
     await assert.rejects(vault.store.get('a'), closed)

@@ -5,7 +5,7 @@ import { codeOf } from '../../../../src/base/errors.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { SerialQueue } from '../../../../src/base/async/serial-queue.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../../src/platform/index.ts'
-import { createElection, type EtcdClient, EtcdMember, type EtcdTerm } from '../../../../src/storage/etcd/index.ts'
+import { Election, type EtcdClient, EtcdMember, type EtcdTerm } from '../../../../src/storage/etcd/index.ts'
 
 const needs = { files: systemFiles, clock: systemClock, random: systemRandom, log: silentLogger }
 
@@ -91,10 +91,10 @@ async function main({ nodeId, directory, cluster, dataKey, isFenced }: Setup): P
   process.on('message', (request: Request) => void respond(request))
   const member = new EtcdMember(needs, { directory })
   const client = isFenced ? member.client : withoutFencing(member.client)
-  const election = createElection(needs, { client, cluster, dataKey: Buffer.from(dataKey, 'hex') }, { nodeId, lead })
+  const election = new Election(needs, { client, cluster, dataKey: Buffer.from(dataKey, 'hex') }, { nodeId, lead })
   const { signal } = new AbortController()
   await member.start(signal)
-  await election.start(signal)
+  await election.start()
 }
 
 await main(JSON.parse(process.env['SETUP'] ?? '') as Setup)

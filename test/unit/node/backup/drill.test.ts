@@ -8,7 +8,7 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { drillBackup } from '../../../../src/node/backup/drill.ts'
 import { createCertificateAuthority } from '../../../../src/pki/coordinator/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../../../src/platform/index.ts'
-import { createVault, type UnlockKey, type Vault } from '../../../../src/storage/index.ts'
+import { Vault, type UnlockKey } from '../../../../src/storage/index.ts'
 import { bytesOf, refusal } from '../../storage/support.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
@@ -18,7 +18,7 @@ const needs = { clock, random, log: silentLogger }
 /** Creates a vault with a certificate authority, and a path for its backup. */
 async function coordinator(t: TestContext): Promise<{ vault: Vault; backup: string; fingerprint: string }> {
   const folder = temporaryDirectory(t, 'p2p-test-')
-  const vault = createVault({ ...needs, files }, { path: join(folder, 'vault'), unlock: UNLOCK, createIfMissing: true })
+  const vault = new Vault({ ...needs, files }, { path: join(folder, 'vault'), unlock: UNLOCK, createIfMissing: true })
   await vault.start(new AbortController().signal)
   t.after(() => vault.stop())
   const ca = createCertificateAuthority({ ...needs, store: vault.store }, {})

@@ -4,7 +4,7 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { BackupTarget } from '../../../../src/config/index.ts'
 import type { S3CredentialSources } from '../../../../src/node/backup/s3-credentials.ts'
 import type { BackupJob, DestinationResult } from '../../../../src/node/backup/backup-job.ts'
-import { createScheduledBackups } from '../../../../src/node/backup/scheduled-backups.ts'
+import { ScheduledBackups } from '../../../../src/node/backup/scheduled-backups.ts'
 import { SimulatedClock } from '../../../../src/testing/simulated-clock.ts'
 import { openVault, PLOT_KEY, world } from '../../storage/support.ts'
 import { storeBackup } from '../../../../src/storage/index.ts'
@@ -32,7 +32,7 @@ async function backups(t: TestContext) {
     },
     answer: async (): Promise<DestinationResult[]> => [{ to: NAS.name }, { to: USB.name }],
     start: async () => {
-      const scheduled = createScheduledBackups(
+      const scheduled = new ScheduledBackups(
         {
           clock,
           files: made.disk,
@@ -64,7 +64,7 @@ async function backups(t: TestContext) {
         },
       )
       assert.deepEqual(scheduled.findings(), [], 'no alert before the stored state is read')
-      await scheduled.start(new AbortController().signal)
+      await scheduled.start()
       return scheduled
     },
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Member } from '../../../../src/base/cluster/member.ts'
 import type { PeerChannel } from '../../../../src/base/cluster/peer.ts'
-import { type MachineFacts } from '../../../../src/node/system/machine-facts.ts'
+import { type MachineFacts } from '../../../../src/platform/machine-facts.ts'
 import { createSystemService, type SystemServiceNeeds } from '../../../../src/node/system/system.ts'
 import { createMachineFacts } from '../../../../src/platform/index.ts'
 import type { ServiceDirectory } from '../../../../src/service/index.ts'
@@ -26,6 +26,7 @@ const host: MachineFacts = {
     { name: 'eth0', address: '10.0.0.7', family: 'IPv4', prefixLength: 24, internal: false, isTunnel: false },
   ],
   uptimeSeconds: () => 3_600,
+  bootId: async () => 'b00t',
   processMemoryBytes: () => 50 * 1_048_576,
 }
 
@@ -119,6 +120,7 @@ describe('the system service', () => {
         cpu_count: 4,
         memory_total: 4_000,
         boot_time: Math.round(node.clock.wallMs() / 1_000) - 3_600,
+        boot_id: 'b00t',
         disk_usage: { percent: 75, free: 2_500, used: 7_500, total: 10_000 },
         network_interfaces: [
           {

@@ -6,11 +6,10 @@ import {
   type EnrolmentDial,
   fetchChallenge,
   type MachineJoinSecret,
-  type RenewableCredentials,
+  type CredentialRenewer,
   type WorkerCredentialsOptions,
   readCertificate,
 } from '../../../../src/pki/index.ts'
-import type { Component } from '../../../../src/base/component.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { type Coordinator, type CoordinatorSetup, startCoordinator } from '../coordinator.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -22,7 +21,7 @@ const HOUR_MS = 3_600_000
 const plotJoinKey = randomBytes(32)
 
 interface Worker {
-  identity: RenewableCredentials & Component
+  identity: CredentialRenewer
   store: MemoryStore
   clock: ManualClock
   log: RecordingLogger
@@ -68,7 +67,7 @@ async function token(coordinator: Coordinator, options: { uses?: number; ttlMs?:
   return (await coordinator.enrolment.createToken({ role: 'worker', uses: 1, ttlMs: 600_000, ...options })).token
 }
 
-function changed(identity: RenewableCredentials): Promise<void> {
+function changed(identity: CredentialRenewer): Promise<void> {
   return new Promise((resolve) => {
     const unlisten = identity.onChange(() => {
       unlisten()

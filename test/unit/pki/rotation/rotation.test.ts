@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import type { Component } from '../../../../src/base/component.ts'
 import {
   createWorkerCredentials,
-  type RenewableCredentials,
+  type CredentialRenewer,
   rootFingerprint,
   rootFingerprints,
 } from '../../../../src/pki/index.ts'
@@ -29,7 +28,7 @@ async function startWorker(
   t: TestContext,
   coordinator: Coordinator,
   options: { store?: MemoryStore; nodeId?: string; token?: string } = {},
-): Promise<RenewableCredentials & Component> {
+): Promise<CredentialRenewer> {
   const { store = new MemoryStore(), nodeId = 'worker-1', token } = options
   const identity = createWorkerCredentials(
     { store, clock: coordinator.clock, random: systemRandom, log: new RecordingLogger(), dial: coordinator.dial },
@@ -50,7 +49,7 @@ async function startWorker(
 }
 
 /** Notifies a node of a trust change, as its membership would, and waits until it has been applied. */
-async function hear(identity: RenewableCredentials, isEnough: () => boolean): Promise<void> {
+async function hear(identity: CredentialRenewer, isEnough: () => boolean): Promise<void> {
   identity.trustMayHaveChanged()
   await until(isEnough)
 }

@@ -6,7 +6,7 @@ import type { NodeId, NodeIdentity } from '../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../src/base/logging/log.ts'
 import type { ServiceRecord } from '../../src/base/cluster/member.ts'
 import { freeBuffersEarly, systemClock, systemFiles, systemRandom } from '../../src/platform/index.ts'
-import { createServiceManager, type RunnerEntry } from '../../src/runtime/index.ts'
+import { ServiceManager, type RunnerEntry } from '../../src/runtime/index.ts'
 import { defineService } from '../../src/service/index.ts'
 import { familyOf } from '../../src/runtime/processes/linux-processes.ts'
 import type { ServiceProxy } from '../../src/service/sdk/index.ts'
@@ -65,7 +65,7 @@ serveSide(async ({ nodeId, material, other, ...setup }: NodeSetup) => {
   const membership = new StubMembership(nodeId)
   const { program, stateDirectory, servicesDirectory, sdkUrl } = setup
   const options = { identity, sdkUrl, servicesDirectory, outside: { program, stateDirectory } }
-  const manager = createServiceManager({ ...needs, membership, peers }, options)
+  const manager = new ServiceManager({ ...needs, membership, peers }, options)
   manager.register(defineService({ ...echo, name: 'inline' }))
   let proxy: ServiceProxy = {}
   manager.register(
@@ -147,7 +147,7 @@ async function innermost(pid: number): Promise<number> {
   return (await familyOf(pid)).at(-1) as number
 }
 
-type Manager = ReturnType<typeof createServiceManager>
+type Manager = ServiceManager
 
 async function crash(manager: Manager, call: () => Promise<unknown>): Promise<CrashFacts> {
   // Start a fresh instance with no crash history.

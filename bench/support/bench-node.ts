@@ -4,7 +4,7 @@ import { silentLogger } from '../../src/base/logging/log.ts'
 import { freeBuffersEarly, systemClock, systemFiles, systemRandom } from '../../src/platform/index.ts'
 import { createAuthenticator } from '../../src/api/auth/authenticator.ts'
 import { createHttpApi } from '../../src/api/http-api.ts'
-import { createServiceManager } from '../../src/runtime/index.ts'
+import { ServiceManager } from '../../src/runtime/index.ts'
 import { createPeers, createTransport } from '../../src/transport/index.ts'
 import { StubMembership } from '../../test/unit/service/support/node.ts'
 import { TestCredentials, TestRevocations } from '../../test/unit/transport/certificates.ts'
@@ -24,7 +24,7 @@ export function createBenchNode(nodeId: string, role: NodeRole, material: TlsMat
   const transport = createTransport(tls, { bindAddress, port: 0, cluster: CLUSTER })
   const peers = createPeers({ ...tls, transport }, { nodeId, cluster: CLUSTER })
   const membership = new StubMembership(nodeId)
-  const manager = createServiceManager({ ...needs, membership, peers }, { identity, sdkUrl: '' })
+  const manager = new ServiceManager({ ...needs, membership, peers }, { identity, sdkUrl: '' })
   return { identity, transport, peers, membership, manager }
 }
 

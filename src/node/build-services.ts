@@ -3,7 +3,7 @@ import type { Component } from '../base/component.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../base/store/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
-import { createServiceManager, PortGuard, type ServiceManager, ShimListeners } from '../runtime/index.ts'
+import { ServiceManager, PortGuard, ShimListeners } from '../runtime/index.ts'
 import { bothListeners, requireService, method, type ServiceDefinition } from '../service/index.ts'
 import {
   createMachineFacts,
@@ -35,7 +35,7 @@ import { auditWithReserve, DiskReserve, freeSpaceMethod } from './system/disk-re
 
 /** A complete node, including its services and the deployment and telemetry components. */
 export interface BuiltNode extends ClusterAccess {
-  services: ServiceManager & Component
+  services: ServiceManager
   deployments: DeploymentComponents
   metrics: Metrics
   tasks: Component
@@ -99,7 +99,7 @@ export async function buildServices(
       portGuardOptions(config, development !== undefined),
     ),
   )
-  const services = createServiceManager(
+  const services = new ServiceManager(
     {
       clock,
       random,

@@ -49,7 +49,7 @@ export { dataDirectoryOf, installationFileOf, servicesStateOf, volumesFileOf } f
 export { servicePath } from './processes/service-path.ts'
 export { reset, spliceTcp } from './processes/splice-tcp.ts'
 export { systemTools, type SystemTools, findCommand } from './processes/system-tools.ts'
-export { createServiceManager, type ServiceManager, type ServiceManagerOptions } from './service-manager.ts'
+export { ServiceManager, type ServiceManagerOptions } from './service-manager.ts'
 export {
   type BuildProcess,
   type RunLease,

@@ -112,72 +112,12 @@ export interface ServiceManagerOptions {
   outside?: OutsideOptions
 }
 
-/** Manages this node's services, and routes calls to local and remote services. */
-export interface ServiceManager extends ServiceDirectory, Caller, RpcEndpoint, ServiceMetricsSource {
-  /** Starts and stops services other than the built-in ones. */
-  readonly host: ServiceHost
-  readonly scopes: ServiceScopes
-  /** Makes a call for one of this node's programs, within its project's scope. The result is not parsed. */
-  callAs: ScopedCaller['callUnread']
-  /** Returns the methods with `on` that a service's running instances have. */
-  eventMethodsOf(service: string): EventMethod[]
-  /**
-   * Adds a built-in service. Must be called before `start`.
-   * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a name is invalid
-   */
-  register(definition: ServiceDefinition): void
-  /**
-   * Adds built-in services at any time, in place of any with the same names. Calls in flight finish on the replaced services.
-   * @throws the error of a service that fails to start
-   */
-  replace(definitions: readonly ServiceDefinition[]): Promise<void>
-  /** Stops and removes a built-in service, if it exists. */
-  unregister(name: string): Promise<void>
-  /** Returns the services for this node's gossip record, ordered by name. */
-  records(): ServiceRecord[]
-  /** Returns `NodeRecord.paused`. */
-  paused(): string[] | undefined
-  /** Returns `NodeRecord.updating`. */
-  updating(): string[] | undefined
-  /** Returns `NodeRecord.acknowledgedPauses`. */
-  acknowledgedPauses(): string[]
-  /**
-   * Returns a method's priority for inclusion in this node's gossip record, which has a size limit. Methods of built-in services come first,
-   * followed by the most frequently called methods.
-   */
-  worthOf(service: string, method: string): number
-  /**
-   * Calls `listener` when the results of `list` or `records` change.
-   * @returns a function that unsubscribes
-   */
-  onChange(listener: () => void): () => void
-  /** Returns the sizes of the call tables, all of which are bounded. While the node is idle, every size except `channels` is zero. */
-  tableSizes(): { channels: number; calling: number; serving: number; running: number; unfinished: number }
-  /** Resolves when every service found at start-up is running or has failed. */
-  settled(): Promise<void>
-  /** Returns the number of calls received from each node since start-up, excluding calls to built-in services. */
-  callsByNode(): ReadonlyMap<NodeId, number>
-  /** Returns the event counts since start-up. */
-  eventCounts(): EventCounts
-  /** Call this before the node process restarts while services continue. Makes new requests wait, and lets the others finish. */
-  prepareRestart(): Promise<void>
-  /** Looks for new and removed service folders. */
-  rescan(): Promise<void>
-}
-
 /**
- * Creates the manager for a node's services. Built-in services run in the node's thread, and all other services run as their manifests
- * specify. `start` resolves once the built-in services are running and the service folders have been found; the services in those folders then
- * start concurrently. A service that fails is listed with its error and does not affect other services.
+ * Manages this node's services, and routes calls to local and remote services. Built-in services run in the node's thread, and all other
+ * services run as their manifests specify. `start` resolves once the built-in services are running and the service folders have been found; the
+ * services in those folders then start concurrently. A service that fails is listed with its error and does not affect other services.
  */
-export function createServiceManager(
-  needs: ServiceManagerNeeds,
-  options: ServiceManagerOptions,
-): ServiceManager & Component {
-  return new NodeServiceManager(needs, options)
-}
-
-class NodeServiceManager implements ServiceManager, Component {
+export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, ServiceMetricsSource, Component {
   readonly name = 'service'
   readonly scopes = new ServiceScopes()
   readonly #needs: ServiceManagerNeeds
@@ -259,15 +199,24 @@ class NodeServiceManager implements ServiceManager, Component {
     )
   }
 
+  /** Starts and stops services other than the built-in ones. */
   get host(): ServiceHost {
     return this.#host
   }
 
+  /**
+   * Adds a built-in service. Must be called before `start`.
+   * @throws {RpcError} P2P_SERVICE_LOAD_FAILED if a name is invalid
+   */
   register(definition: ServiceDefinition): void {
     assert(!this.#hasStarted, 'built-in services must be registered before start')
     this.#sources.set(definition.name, sourceOfDefinition(definition))
   }
 
+  /**
+   * Adds built-in services at any time, in place of any with the same names. Calls in flight finish on the replaced services.
+   * @throws the error of a service that fails to start
+   */
   async replace(definitions: readonly ServiceDefinition[]): Promise<void> {
     if (!this.#hasStarted) return definitions.forEach((definition) => this.register(definition))
     if (this.#stopping) return
@@ -285,6 +234,7 @@ class NodeServiceManager implements ServiceManager, Component {
     if (failed) throw failed.failure
   }
 
+  /** Stops and removes a built-in service, if it exists. */
   async unregister(name: string): Promise<void> {
     this.#sources.delete(name)
     const instance = this.#builtins.get(name)
@@ -308,30 +258,37 @@ class NodeServiceManager implements ServiceManager, Component {
     return this.#stopping
   }
 
-  tableSizes(): ReturnType<ServiceManager['tableSizes']> {
+  /** Returns the sizes of the call tables, all of which are bounded. While the node is idle, every size except `channels` is zero. */
+  tableSizes(): { channels: number; calling: number; serving: number; running: number; unfinished: number } {
     return { ...this.#remote.tableSizes(), ...this.#dispatch.tableSizes() }
   }
 
+  /** Returns the number of calls received from each node since start-up, excluding calls to built-in services. */
   callsByNode(): ReadonlyMap<NodeId, number> {
     return this.#callsByNode
   }
 
+  /** Returns the methods with `on` that a service's running instances have. */
   eventMethodsOf(service: string): EventMethod[] {
     return this.#events.eventMethodsOf(service)
   }
 
+  /** Returns the event counts since start-up. */
   eventCounts(): EventCounts {
     return this.#events.counts()
   }
 
+  /** Resolves when every service found at start-up is running or has failed. */
   settled(): Promise<void> {
     return this.#settled()
   }
 
+  /** Call this before the node process restarts while services continue. Makes new requests wait, and lets the others finish. */
   prepareRestart(): Promise<void> {
     return this.#host.prepareRestart()
   }
 
+  /** Looks for new and removed service folders. */
   rescan(): Promise<void> {
     return this.#host.rescan()
   }
@@ -345,6 +302,7 @@ class NodeServiceManager implements ServiceManager, Component {
     return service && this.#describe(service)
   }
 
+  /** Returns the services for this node's gossip record, ordered by name. */
   records(): ServiceRecord[] {
     const known = this.#ordered().map((service) => this.#recordOf(service))
     const expected = this.#expected.names().filter((name) => !this.#isKnown(name))
@@ -353,25 +311,36 @@ class NodeServiceManager implements ServiceManager, Component {
       .sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
+  /** Returns `NodeRecord.paused`. */
   paused(): string[] | undefined {
     const names = this.#host.paused()
     return names.length > 0 ? names : undefined
   }
 
+  /** Returns `NodeRecord.updating`. */
   updating(): string[] | undefined {
     const names = this.#host.updating()
     return names.length > 0 ? names : undefined
   }
 
+  /** Returns `NodeRecord.acknowledgedPauses`. */
   acknowledgedPauses(): string[] {
     return this.#host.acknowledgedPauses()
   }
 
+  /**
+   * Returns a method's priority for inclusion in this node's gossip record, which has a size limit. Methods of built-in services come first,
+   * followed by the most frequently called methods.
+   */
   worthOf(service: string, method: string): number {
     if (this.#builtins.has(service)) return INDISPENSABLE
     return this.#dispatch.find(formatMethodName(service, method))?.stats.calls ?? 0
   }
 
+  /**
+   * Calls `listener` when the results of `list` or `records` change.
+   * @returns a function that unsubscribes
+   */
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener)
   }
@@ -380,6 +349,7 @@ class NodeServiceManager implements ServiceManager, Component {
     return this.#router.call(...call)
   }
 
+  /** Makes a call for one of this node's programs, within its project's scope. The result is not parsed. */
   callAs(...call: Parameters<ScopedCaller['callUnread']>): Promise<unknown> {
     return this.#scoped.callUnread(...call)
   }

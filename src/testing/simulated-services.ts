@@ -4,7 +4,7 @@ import type { ReleasablePeers } from '../base/cluster/peer.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 import type { Gossip } from '../network/index.ts'
-import { createServiceManager } from '../runtime/index.ts'
+import { ServiceManager } from '../runtime/index.ts'
 import { defineService, type ServiceDefinition } from '../service/index.ts'
 import type { ServiceProxy } from '../service/sdk/index.ts'
 import { SimulatedDisk } from './simulated-disk.ts'
@@ -38,7 +38,7 @@ export function startServices(
 ): SimulatedServices {
   const { gossip, peers, clock, random } = needs
   const disk = new SimulatedDisk(random)
-  const manager = createServiceManager(
+  const manager = new ServiceManager(
     { clock, random, log: silentLogger, files: disk, membership: gossip, peers },
     { identity, sdkUrl: '' },
   )

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { StorageError } from '../../base/errors.ts'
 import { silentLogger } from '../../base/logging/log.ts'
-import { authoritySource, type CertificateAuthority, createCertificateAuthority } from '../../pki/coordinator/index.ts'
+import { authoritySource, CertificateAuthority } from '../../pki/coordinator/index.ts'
 import { CredentialRenewer } from '../../pki/index.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
@@ -59,7 +59,7 @@ export async function drillBackup(
     const report = { entries, revision, sizeBytes }
     if (await store.get(ETCD_MEMBERSHIP_KEY)) return { ...report, usesEtcd: true }
     if ((await store.get('pki/root')) === undefined) return report
-    const ca = await stack.start(createCertificateAuthority({ ...needs, store }, { rootKeyEntry }))
+    const ca = await stack.start(new CertificateAuthority({ ...needs, store }, { rootKeyEntry }))
     const rootKey = await store.get(rootKeyEntry)
     const root = new X509Certificate(ca.trust.ca_certificate)
     if (!rootKey || !keyMatches(root, rootKey.value)) {

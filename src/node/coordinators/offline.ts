@@ -3,7 +3,7 @@ import { StorageError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { silentLogger as log } from '../../base/logging/log.ts'
 import type { NodeConfig } from '../../config/index.ts'
-import { createCertificateAuthority } from '../../pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../pki/coordinator/index.ts'
 import {
   systemClock as clock,
   systemFiles as files,
@@ -65,7 +65,7 @@ export async function recoverCoordinator(config: NodeConfig, unlock: UnlockKey):
     )
     await (await stack.start(createRecovery({ ...needs, store }))).begin('survivor')
     // Two of the others could return together and form a quorum. Without valid certificates, no node follows them.
-    const ca = await stack.start(createCertificateAuthority({ ...needs, store }, { rootKeyEntry }))
+    const ca = await stack.start(new CertificateAuthority({ ...needs, store }, { rootKeyEntry }))
     const isOther = (nodeId: NodeId): boolean => nodeId !== config.nodeId
     const certified = (await getJson<NodeId[]>(store, CERTIFIED_KEY)) ?? []
     for (const nodeId of certified.filter(isOther)) await ca.revokeCoordinator(nodeId)

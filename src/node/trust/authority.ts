@@ -12,9 +12,8 @@ import {
   authoritySource,
   Bans,
   CaRotationDriver,
-  type CertificateAuthority,
   AcmeServer,
-  createCertificateAuthority,
+  CertificateAuthority,
   createChallengeProbes,
   createEnrolment,
   followAuthority,
@@ -72,7 +71,7 @@ export async function startAuthority(
   }
   const recovery = await stack.start(createRecovery(needs))
   const ca = await stack.start(
-    createCertificateAuthority(needs, {
+    new CertificateAuthority(needs, {
       leafLifetimeMs: config.certificateLifetimeMs,
       // The revocation list is served over plain HTTP. With TLS, a client would have to verify another certificate just to fetch the list
       // (docs/adr/0016-plain-list.md).

@@ -1,6 +1,5 @@
 import { assert } from '../../base/assert.ts'
 import type { Component } from '../../base/component.ts'
-import type { ControlStore } from '../../base/store/control-store.ts'
 import type { RevocationList } from '../../base/secrets/credentials.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import {
@@ -15,10 +14,8 @@ import {
 } from '../contract/enrolment.ts'
 import { PkiError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Logger } from '../../base/logging/log.ts'
-import type { Random } from '../../base/random.ts'
-import { type Clock, DAY_MS, MINUTE_MS } from '../../base/time.ts'
-import { AuthorityStore, type StoredRotation } from './authority-store.ts'
+import { DAY_MS, MINUTE_MS } from '../../base/time.ts'
+import { AuthorityStore, type AuthorityStoreNeeds, type StoredRotation } from './authority-store.ts'
 import type { BanRecord } from './bans.ts'
 import {
   CertificateIssuer,
@@ -38,13 +35,6 @@ const LEAF_LIFETIME_MS_MIN = MINUTE_MS
 /** CRL reason for the certificates of a former coordinator: `privilegeWithdrawn` (RFC 5280 section 5.3.1). */
 export const DEMOTED = 9
 
-export interface CertificateAuthorityNeeds {
-  store: ControlStore
-  clock: Clock
-  random: Random
-  log: Logger
-}
-
 export interface CertificateAuthorityOptions {
   /** Name of the cluster, which cannot change after the first start. Defaults to `p2p-` followed by 8 hex digits of the root key's hash. */
   cluster?: string
@@ -58,20 +48,12 @@ export interface CertificateAuthorityOptions {
   rootKeyEntry?: string
 }
 
-/** Creates the certificate authority. On startup it loads the CA from the control store, or creates and stores a new CA if there is none. */
-export function createCertificateAuthority(
-  needs: CertificateAuthorityNeeds,
-  options: CertificateAuthorityOptions = {},
-): CertificateAuthority {
-  return new CertificateAuthority(needs, options)
-}
-
 type NodeRecord = Registration['certificate']
 
 /** The cluster's certificate authority: a root that signs one issuing CA, which in turn signs node certificates. It must be started before use. */
 export class CertificateAuthority implements Component {
   readonly name = 'certificate authority'
-  readonly #needs: CertificateAuthorityNeeds
+  readonly #needs: AuthorityStoreNeeds
   readonly #options: CertificateAuthorityOptions
   readonly #leafLifetimeMs: number
   readonly #register: IssuedRegister
@@ -81,7 +63,7 @@ export class CertificateAuthority implements Component {
   readonly #seals: RecordSeals
   readonly #lists: RevocationLists
 
-  constructor(needs: CertificateAuthorityNeeds, options: CertificateAuthorityOptions) {
+  constructor(needs: AuthorityStoreNeeds, options: CertificateAuthorityOptions = {}) {
     this.#needs = needs
     this.#options = options
     this.#leafLifetimeMs = options.leafLifetimeMs ?? LEAF_LIFETIME_MS

@@ -17,13 +17,7 @@ import { createKnownPeers } from '../../../src/node/membership/known-peers.ts'
 import { recallRevocations } from '../../../src/node/trust/recall-revocations.ts'
 import { type AskCoordinator, createRevocationSource } from '../../../src/node/trust/revocation-source.ts'
 import { createRevocationSaver, loadRevocations } from '../../../src/node/trust/saved-revocations.ts'
-import {
-  Bans,
-  type CertificateAuthority,
-  createCertificateAuthority,
-  createEnrolment,
-  RevocationLog,
-} from '../../../src/pki/coordinator/index.ts'
+import { Bans, CertificateAuthority, createEnrolment, RevocationLog } from '../../../src/pki/coordinator/index.ts'
 import { createWorkerCredentials, type EnrolmentDial } from '../../../src/pki/index.ts'
 import { createRecovery } from '../../../src/storage/index.ts'
 import { SimulatedClock, SimulatedNetwork, SimulatedRandom } from '../../../src/testing/index.ts'
@@ -184,7 +178,7 @@ export class TrustedCluster implements Disposable {
     const { coordinator: machine } = this
     const { clock } = place
     const needs = { store, clock, random: machine.random.fork(), log: silentLogger }
-    const ca = createCertificateAuthority(needs)
+    const ca = new CertificateAuthority(needs)
     await ca.start(signal)
     const names = { dnsNames: () => [], ipAddresses: () => [hostOf(machine.address)] }
     const credentials = createCoordinatorCredentials({ ...needs, ca }, { nodeId: machine.nodeId, ...names })

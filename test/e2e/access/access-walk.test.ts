@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
 import type { TlsMaterial } from '../../../src/base/secrets/credentials.ts'
-import { type CertificateAuthority, createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { ACCESS } from '../../../src/access/rights/access-table.ts'
 import { isBuiltInService } from '../../../src/base/services/service-name.ts'
 import { splitCertificates } from '../../../src/pki/x509/pem.ts'
@@ -348,7 +348,7 @@ function derOf(url: string, ca: string): Promise<Buffer> {
 /** Returns a certificate with the same contents as the coordinator's, issued by a foreign CA. */
 async function foreignCoordinator(t: TestContext, cluster: string): Promise<TlsMaterial> {
   const needs = { ...realNeeds, store: new MemoryStore() }
-  const authority: CertificateAuthority & { start(signal: AbortSignal): Promise<void> } = createCertificateAuthority(
+  const authority: CertificateAuthority & { start(signal: AbortSignal): Promise<void> } = new CertificateAuthority(
     needs,
     {
       cluster,

@@ -7,7 +7,7 @@ import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { plainRevocationList } from '../../../src/node/trust/plain-revocation-list.ts'
-import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { createCsr, generateNodeKey } from '../../../src/pki/x509/csr.ts'
 import { splitCertificates } from '../../../src/pki/x509/pem.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
@@ -49,7 +49,7 @@ test('openssl downloads the CRL of every certificate in a chain in strict mode',
 }, async (t) => {
   const node = await startTestNode(await createTestAuthority('test'), 'server')
   t.after(() => node.stop())
-  const ca = createCertificateAuthority(
+  const ca = new CertificateAuthority(
     { store: new MemoryStore(), clock: systemClock, random: systemRandom, log: silentLogger },
     { crlUrl: `http://${HOST}:${node.port}/internal/crl` },
   )

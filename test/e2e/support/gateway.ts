@@ -15,7 +15,7 @@ import { createRecordSigner, createRecordVerifier } from '../../../src/network/i
 import { gatewayAuthority } from '../../../src/node/gateway/gateway-control.ts'
 import { createHostProbes } from '../../../src/node/gateway/host-probes.ts'
 import { gatewayLaunchCommand } from '../../../src/platform/release-files.ts'
-import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { createCsr, generateNodeKey } from '../../../src/pki/x509/csr.ts'
 import { systemClock as clock, systemFiles, systemRandom as random } from '../../../src/platform/index.ts'
 import { connectLocally } from '../../../src/platform/os/index.ts'
@@ -55,7 +55,7 @@ export async function startTestGateway(
 ) {
   const store = new MemoryStore()
   const log = new TestLog()
-  const ca = createCertificateAuthority({ store, clock, random, log: silentLogger })
+  const ca = new CertificateAuthority({ store, clock, random, log: silentLogger })
   await ca.start(signal)
   const { cluster } = ca
 

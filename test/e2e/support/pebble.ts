@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { gatewayAuthority } from '../../../src/node/gateway/gateway-control.ts'
-import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../../src/platform/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 import { type Cleanup, eventually, freePort } from './node-process.ts'
@@ -39,7 +39,7 @@ export async function startPebble(
   }: { httpPort: number; refused: readonly string[]; name?: string; dnsServer?: string },
 ): Promise<Pebble> {
   const folder = temporaryDirectory(t, 'p2p-pebble-')
-  const ca = createCertificateAuthority({ store: new MemoryStore(), clock, random, log: silentLogger })
+  const ca = new CertificateAuthority({ store: new MemoryStore(), clock, random, log: silentLogger })
   await ca.start(new AbortController().signal)
   const { certificateChainPem, keyPem, trustPem } = await gatewayAuthority(ca).certify({ name })
   writeFileSync(join(folder, 'cert.pem'), certificateChainPem)

@@ -2,13 +2,11 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { LogEntry } from '../../../src/base/logging/log.ts'
-import type { Component } from '../../../src/base/component.ts'
 import { createLogger, systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
 import {
   type ContainerEngine,
-  createServiceManager,
+  ServiceManager,
   type InstanceFacts,
-  type ServiceManager,
   type ServiceManagerOptions,
   type ServiceSpec,
   type UseListeners,
@@ -25,7 +23,7 @@ export type Tree = Record<string, string>
 
 /** A node's service manager with real processes, time and disk, but without the rest of the node. */
 export interface ServiceNode {
-  manager: ServiceManager & Component
+  manager: ServiceManager
   /** The services directory. */
   directory: string
   state: string
@@ -85,7 +83,7 @@ export async function startServices(
   const { entry, sdkUrl, directory: program } = await runnerBundle()
   const identity = { cluster: 'test', role: 'worker', nodeId: 'n1' } as const
   const membership = new StubMembership('n1')
-  const manager = createServiceManager(
+  const manager = new ServiceManager(
     {
       clock: systemClock,
       random: systemRandom,

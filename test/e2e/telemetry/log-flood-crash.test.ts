@@ -10,7 +10,7 @@ import type { PeerTarget } from '../../../src/base/cluster/peer.ts'
 import { createLogCollectorService } from '../../../src/telemetry/logs/log-collector.ts'
 import { LogMemory } from '../../../src/telemetry/logs/log-memory.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../src/platform/index.ts'
-import { createServiceManager } from '../../../src/runtime/index.ts'
+import { ServiceManager } from '../../../src/runtime/index.ts'
 import { LogStore, storeThreads } from '../../../src/telemetry/coordinator/index.ts'
 import { LogShipper, LogSpool } from '../../../src/telemetry/index.ts'
 import { createPeers, createTransport } from '../../../src/transport/index.ts'
@@ -48,7 +48,7 @@ function createNode(identity: NodeIdentity, material: TlsMaterial) {
   const peers = createPeers({ ...tls, transport }, { nodeId: identity.nodeId, cluster: CLUSTER })
   const membership = new KnownPort(identity.nodeId)
   membership.set(identity, [])
-  const manager = createServiceManager({ ...needs, membership, peers }, { identity, sdkUrl: '' })
+  const manager = new ServiceManager({ ...needs, membership, peers }, { identity, sdkUrl: '' })
   return { transport, peers, membership, manager }
 }
 

@@ -5,7 +5,7 @@ import type { TlsMaterial } from '../../../src/base/secrets/credentials.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { renewUntrustedChannels } from '../../../src/network/index.ts'
-import { type CertificateAuthority, createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { createCsr, generateNodeKey } from '../../../src/pki/x509/csr.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
 import { createPeers, createTransport } from '../../../src/transport/index.ts'
@@ -15,7 +15,7 @@ const needs = { clock: systemClock, random: systemRandom, log: silentLogger }
 const { signal } = new AbortController()
 
 async function startAuthority() {
-  const ca = createCertificateAuthority({ ...needs, store: new MemoryStore() })
+  const ca = new CertificateAuthority({ ...needs, store: new MemoryStore() })
   await ca.start(signal)
   return ca
 }

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { test, type TestContext } from 'node:test'
 import type { NodeRole } from '../../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
-import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { createCsr, generateNodeKey } from '../../../src/pki/x509/csr.ts'
 import { systemClock as clock, systemRandom as random } from '../../../src/platform/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
@@ -18,7 +18,7 @@ const downloads = ({ requests }: StubNode) => requests.filter(({ path }) => path
 
 /** Signs in to a cluster with a real CA and two coordinators, whose certificates name no address. */
 async function start(t: TestContext) {
-  const ca = createCertificateAuthority({ store: new MemoryStore(), clock, random, log: silentLogger })
+  const ca = new CertificateAuthority({ store: new MemoryStore(), clock, random, log: silentLogger })
   await ca.start(signal)
   const certify = async (nodeId: string, role: NodeRole = 'coordinator') => {
     const key = await generateNodeKey()

@@ -3,14 +3,14 @@ import { createPrivateKey, generateKeyPairSync } from 'node:crypto'
 import { test } from 'node:test'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { covers, readCustomCertificate } from '../../../src/gateway/coordinator/read-certificate.ts'
-import { createCertificateAuthority } from '../../../src/pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { splitCertificates } from '../../../src/pki/x509/pem.ts'
 import { systemRandom } from '../../../src/platform/index.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 
 const clock = new ManualClock(Date.now())
-const ca = createCertificateAuthority({ store: new MemoryStore(), clock, random: systemRandom, log: silentLogger })
+const ca = new CertificateAuthority({ store: new MemoryStore(), clock, random: systemRandom, log: silentLogger })
 await ca.start(new AbortController().signal)
 const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
 const publicKeyDer = publicKey.export({ format: 'der', type: 'spki' })

@@ -9,9 +9,8 @@ import type {
 import { P2PError } from '../../../src/base/errors.ts'
 import {
   Bans,
-  type CertificateAuthority,
   type CertificateAuthorityOptions,
-  createCertificateAuthority,
+  CertificateAuthority,
   createEnrolment,
   type EnrolmentNeeds,
   type EnrolmentOptions,
@@ -65,7 +64,7 @@ export async function startCoordinator(setup: CoordinatorSetup = {}): Promise<Co
   const store = setup.store ?? new MemoryStore()
   const log = new RecordingLogger()
   const needs = { store, clock, random: systemRandom, log }
-  const ca = createCertificateAuthority(needs, setup.ca)
+  const ca = new CertificateAuthority(needs, setup.ca)
   const { fetchChallenge, recovery, resolveHost = () => Promise.reject(new Error('unknown host')) } = setup
   const bans = new Bans({ store, ca })
   const enrolment = createEnrolment(

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { put } from '../../../../src/base/store/control-store.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { drillBackup } from '../../../../src/node/backup/drill.ts'
-import { createCertificateAuthority } from '../../../../src/pki/coordinator/index.ts'
+import { CertificateAuthority } from '../../../../src/pki/coordinator/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../../../src/platform/index.ts'
 import { Vault, type UnlockKey } from '../../../../src/storage/index.ts'
 import { bytesOf, refusal } from '../../storage/support.ts'
@@ -21,7 +21,7 @@ async function coordinator(t: TestContext): Promise<{ vault: Vault; backup: stri
   const vault = new Vault({ ...needs, files }, { path: join(folder, 'vault'), unlock: UNLOCK, createIfMissing: true })
   await vault.start(new AbortController().signal)
   t.after(() => vault.stop())
-  const ca = createCertificateAuthority({ ...needs, store: vault.store }, {})
+  const ca = new CertificateAuthority({ ...needs, store: vault.store }, {})
   await ca.start(new AbortController().signal)
   await ca.stop()
   return { vault, backup: join(folder, 'backup'), fingerprint: ca.trust.ca_fingerprint }

@@ -16,7 +16,7 @@ import type { AcmeResult } from '../../../../src/pki/contract/acme.ts'
 import { toBase64Url } from '../../../../src/base/binary/bytes.ts'
 import { AcmeProblem } from '../../../../src/pki/acme/problem.ts'
 import type { ChallengeProbes, ChallengeQuestion } from '../../../../src/pki/acme-server/challenge-prover.ts'
-import { AcmeServer, createCertificateAuthority } from '../../../../src/pki/coordinator/index.ts'
+import { AcmeServer, CertificateAuthority } from '../../../../src/pki/coordinator/index.ts'
 import { splitCertificates } from '../../../../src/pki/x509/pem.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -62,7 +62,7 @@ async function start(t: TestContext, store = new MemoryStore(), recovery?: { pen
   const log = new RecordingLogger()
   const network = fakeNetwork()
   const needs = { store, clock, random: systemRandom, log }
-  const ca = createCertificateAuthority(needs)
+  const ca = new CertificateAuthority(needs)
   await ca.start(new AbortController().signal)
   const server = new AcmeServer({ ...needs, ca, probes: network, ...(recovery && { recovery }) })
   await server.start()

@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
-import {
-  type CertificateAuthority,
-  type CertificateAuthorityOptions,
-  createCertificateAuthority,
-} from '../../../../src/pki/coordinator/index.ts'
+import { type CertificateAuthorityOptions, CertificateAuthority } from '../../../../src/pki/coordinator/index.ts'
 import { readCertificate, rootFingerprint } from '../../../../src/pki/index.ts'
 import { createCsr, generateNodeKey } from '../../../../src/pki/x509/csr.ts'
 import { splitCertificates } from '../../../../src/pki/x509/pem.ts'
@@ -26,7 +22,7 @@ async function start(options?: CertificateAuthorityOptions, given: Partial<Setup
   const store = given.store ?? new MemoryStore()
   const clock = given.clock ?? new ManualClock(Date.now())
   const log = new RecordingLogger()
-  const ca = createCertificateAuthority({ store, clock, random: systemRandom, log }, options)
+  const ca = new CertificateAuthority({ store, clock, random: systemRandom, log }, options)
   await ca.start(new AbortController().signal)
   return { store, clock, log, ca }
 }

@@ -1,12 +1,11 @@
 import type { AuditTrail } from '../../../../src/base/logging/audit.ts'
-import type { Component } from '../../../../src/base/component.ts'
 import type { NodeId, NodeIdentity, NodeRole, Principal } from '../../../../src/base/cluster/identity.ts'
 import { type Logger, silentLogger } from '../../../../src/base/logging/log.ts'
 import type { Member, MemberEvent, MemberStatus, ServiceRecord } from '../../../../src/base/cluster/member.ts'
 import type { Random } from '../../../../src/base/random.ts'
 import type { PeerTarget } from '../../../../src/base/cluster/peer.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
-import { createServiceManager, type ServiceManager } from '../../../../src/runtime/index.ts'
+import { ServiceManager } from '../../../../src/runtime/index.ts'
 import type { ResultCache, ServiceDefinition, SpanListener } from '../../../../src/service/index.ts'
 import type { DiallableMembership } from '../../../../src/service/calls/routing/router.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -75,7 +74,7 @@ export class StubMembership implements DiallableMembership {
 
 export interface TestNode {
   identity: NodeIdentity
-  manager: ServiceManager & Component
+  manager: ServiceManager
   membership: StubMembership
   peers: MemoryPeers
   clock: ManualClock
@@ -102,7 +101,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const identity: NodeIdentity = { cluster: 'test', role, nodeId }
   const peers = network.join(identity)
   const membership = new StubMembership(nodeId)
-  const manager = createServiceManager(
+  const manager = new ServiceManager(
     {
       clock,
       random: options.random ?? countingRandom,

@@ -3,15 +3,12 @@ import type { Component } from '../base/component.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../base/store/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
-import { ServiceManager, PortGuard, ShimListeners } from '../runtime/index.ts'
+import { PortGuard, ServiceManager,
+  ShimListeners,
+  type StoppedServices,
+} from '../runtime/index.ts'
 import { bothListeners, requireService, method, type ServiceDefinition } from '../service/index.ts'
-import {
-  createMachineFacts,
-  diskFacts,
-  systemClock as clock,
-  systemFiles as files,
-  systemRandom as random,
-} from '../platform/index.ts'
+import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../platform/index.ts'
 import { UseTunnels, OpenTunnels, type PortConnector } from '../gateway/index.ts'
 import { createLogCollectorService } from '../telemetry/index.ts'
 import type { LazyCoordination } from './control/lazy-coordination.ts'
@@ -19,7 +16,7 @@ import { createDeployments, type DeploymentComponents } from './services/deploym
 import { createGatewayParts, type GatewayParts } from './gateway/gateway-parts.ts'
 import { ProgramCalls } from '../api/index.ts'
 import { databaseCertificates } from './services/database-certificates.ts'
-import { programKeyOf } from './services/program-key.ts'
+import { storedKey } from './services/stored-key.ts'
 import type { ClusterAccess } from './join-cluster.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
@@ -30,7 +27,6 @@ import { createSystemService } from './system/system.ts'
 import { createMetrics, type Metrics } from './telemetry/metrics.ts'
 import { createTasks } from './services/tasks.ts'
 import { requireConfirmed } from '../base/cluster/recovery.ts'
-import { imageBytesOf } from './services/engine.ts'
 import { auditWithReserve, DiskReserve, freeSpaceMethod } from './system/disk-reserve.ts'
 
 /** A complete node, including its services and the deployment and telemetry components. */
@@ -46,6 +42,8 @@ export interface BuiltNode extends ClusterAccess {
   refreshServices: () => Promise<void>
 }
 
+/** The key from which this node derives the secrets in `{url:SERVICE}`. */
+const PROGRAM_KEY = 'services/program-key'
 const STOPPED_SERVICES_KEY = 'services/stopped'
 
 /** Long enough to copy a large bundle over a slow link. Callers set shorter limits for the other actions. */
@@ -69,7 +67,7 @@ export async function buildServices(
   const reserve = await stack.start(new DiskReserve({ clock, log, diskFacts }, stateDirectory))
   const programCalls = new ProgramCalls(
     { clock, random, log, callAs: (...call): Promise<unknown> => services.callAs(...call) },
-    { identity, key: await programKeyOf(vault.store) },
+    { identity, key: await storedKey(vault.store, PROGRAM_KEY) },
   )
   const uses: UseTunnels = await stack.start(
     new UseTunnels({
@@ -133,57 +131,17 @@ export async function buildServices(
 
   const deployments = await createDeployments(
     stack,
-    {
-      log,
-      vault,
-      control,
-      verifier: access.verifier,
-      membership: gossip,
-      services,
-      program: options.program,
-      engine: access.engine,
-      writes: access.writes,
-      enforceRoutes: uses.enforceRoutes,
-      useAddress: uses.addressOf,
-      projects,
-      development,
-    },
-    { identity, stateDirectory, artifactStoreBytesMax: config.artifactStoreBytesMax },
+    { ...access, services, enforceRoutes: uses.enforceRoutes, useAddress: uses.addressOf },
+    options,
   )
   permits = deployments.permits
   routesOf = deployments.routesOf
   siteOf = deployments.siteOf
-  const gatewayParts = createGatewayParts(access, { services, tunnels, log, shim }, config)
-  const tasks = createTasks(
-    {
-      log,
-      store: vault.store,
-      membership: gossip,
-      services,
-      specOf: deployments.specOf,
-      spans,
-      connectToPort: uses.connectToPort,
-      announce: (): Promise<void> => metrics.reportNow(),
-    },
-    { identity, stateDirectory },
-  )
-  const { engine } = access
-  const metrics = createMetrics(
-    {
-      log,
-      machine: createMachineFacts(),
-      membership: gossip,
-      services,
-      certificate: () => trust.credentials.certificate(),
-      traffic: gatewayParts.traffic,
-      tasks: () => tasks.report(),
-      cluster: () => control.coordinator?.metrics,
-      staleParts: options.staleParts,
-      openPorts: () => portGuard.openPorts(),
-      imageBytes: engine && (() => imageBytesOf(engine)),
-    },
-    { identity, stateDirectory },
-  )
+  const gatewayParts = createGatewayParts(access, { services, tunnels }, options)
+  const { connectToPort } = uses
+  const announce = (): Promise<void> => metrics.reportNow()
+  const tasks = createTasks(access, { services, specOf: deployments.specOf, spans, connectToPort, announce }, options)
+  const metrics = createMetrics(access, { services, traffic: gatewayParts.traffic, tasks, portGuard }, options)
   const ownMetrics = () => metrics.machines().find((machine) => machine.nodeId === nodeId)?.metrics
   otlp?.watch({ machine: ownMetrics, services, traffic: gatewayParts.traffic }, identity.cluster)
 
@@ -235,7 +193,7 @@ export async function buildServices(
     gatewayParts,
     refreshServices,
     programCalls,
-    connectToPort: uses.connectToPort,
+    connectToPort,
   }
   await stack.start({ name: 'coordinator', start: () => control.attach(node), stop: () => control.stop() })
   // On a coordinator, `attach` has already registered these services.
@@ -244,10 +202,7 @@ export async function buildServices(
 }
 
 /** Stores the names of services stopped by a user, so that they stay stopped after a restart. */
-function stoppedServices(store: ControlStore): {
-  load(): Promise<string[]>
-  save(names: readonly string[]): Promise<void>
-} {
+function stoppedServices(store: ControlStore): StoppedServices {
   return {
     load: async () => (await getJson<string[]>(store, STOPPED_SERVICES_KEY)) ?? [],
     async save(names) {

@@ -2,11 +2,10 @@ import { dataSafetyProblems } from '../../telemetry/index.ts'
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import type { HttpApiNeeds } from '../../api/index.ts'
-import { projectAudience, undoAutomatically } from '../../access/coordinator/index.ts'
+import { undoAutomatically } from '../../access/coordinator/index.ts'
 import { isoTime } from '../../base/time.ts'
 import { contextOfNode } from '../../service/index.ts'
 import { isOnline } from '../../base/cluster/member.ts'
-import { dashboardOrigin } from '../../gateway/index.ts'
 import { parseHostPort } from '../../transport/index.ts'
 import {
   createExternalHosts,
@@ -34,7 +33,6 @@ import { createStateFileWriter } from '../trust/state-file-writer.ts'
 import { createMachineInstaller } from '../upgrade/machine-installer.ts'
 import { builtInServices } from './built-ins.ts'
 import type { ControlPlaneNeeds } from './coordinator-parts.ts'
-import type { ContainerTrial } from '../../base/services/container-trial.ts'
 import { CLUSTER_LIMITS } from '../../base/cluster/limits.ts'
 import { isNearlyFull, type LimitUse } from '../../base/cluster/limit-use.ts'
 import {
@@ -47,7 +45,6 @@ import {
 
 /** The timeout is short because the worker responds as soon as it has scheduled the renewal. */
 const RENEW_TIMEOUT_MS = 10_000
-const FIREWALL_TIMEOUT_MS = 20_000
 const DISK_SCAN_TIMEOUT_MS = 30_000
 
 /** The components that change the cluster's state. They run only on the leader, and are created again for each term. */
@@ -136,30 +133,8 @@ export async function buildControlPlane(
   })
   const timeline = createTimeline(
     {
-      ...coordinator,
-      log,
-      membership: gossip,
-      store: term.store,
-      audit: node.audit,
-      calls: node.services,
-      deployments: deployments.admin.deployments,
-      operations: deployments.admin.operations,
-      serviceBackups: deployments.admin.serviceBackups,
-      activity: deployments.admin.databases.activity,
-      checkHost: gateways.checkHost,
+      ...needs,
       external,
-      audienceOf: (project) =>
-        projectAudience({ ...deployments.admin, membership: gossip, gatewayAdmin: gateways.admin }, project),
-      async checkFirewall(nodeId) {
-        const context = contextOfNode(
-          { clock, random },
-          identity,
-          'system',
-          FIREWALL_TIMEOUT_MS,
-          new AbortController().signal,
-        )
-        return (await services.call('system/check_firewall', {}, context, nodeId)) as ContainerTrial
-      },
       changeRemedy: (service) => trials.remedyFor(service),
       onForeignLock: (clients) => trials.excuse(clients),
       findings: () => [
@@ -174,19 +149,16 @@ export async function buildControlPlane(
         ...limitUses().filter(isNearlyFull).map(nearlyFullProblem),
         ...strandedTaskProblems(deployments.tasks, clock.wallMs()),
         ...deployments.scopes.removedTaskDatabases().map(removedTaskDatabaseProblem),
-        ...deployments.scopes.unconfirmedGrants().map(unconfirmedGrantsProblem),
+        ...deployments.grants.unconfirmed().map(unconfirmedGrantsProblem),
         ...unlistedServiceProblems(gossip.members()),
         ...(backups?.findings() ?? []),
         ...(term.group?.problems() ?? []),
       ],
       backups,
-      isRevoked: (peerId) => ca.holder(peerId)?.revoked_at_ms !== undefined,
     },
-    {
-      cluster: identity.cluster,
-      dashboardUrl: () => `${dashboardOrigin(gateways.admin) ?? node.publicUrl()}/dashboard`,
-      alerts: config.alerts,
-    },
+    deployments,
+    gateways,
+    options,
   )
   const renew = async (worker: string, signal: AbortSignal): Promise<void> => {
     const context = contextOfNode({ clock, random }, identity, 'trust', RENEW_TIMEOUT_MS, signal)

@@ -1,6 +1,5 @@
 import { hash } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
-import type { Component } from '../../base/component.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import type { NodeSigner, NodeVerifier } from '../../base/secrets/credentials.ts'
 import type { NodeId, NodeIdentity } from '../../base/cluster/identity.ts'
@@ -11,29 +10,14 @@ import type { Random } from '../../base/random.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import { PartialChanges } from '../../deploy/coordinator/projects/partial-changes.ts'
-import type { Caller, ServiceDefinition } from '../../service/index.ts'
-import type { Databases } from '../../databases/contract/database.ts'
+import type { Caller } from '../../service/index.ts'
 import { type ClusterBackups, createClusterBackups } from '../../backups/coordinator/cluster-backups.ts'
 import { lastOwnBackup } from '../../backups/coordinator/backup-records.ts'
 import type { DefaultBackups } from '../../backups/coordinator/default-backups.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import type {
-  DataKeeping,
-  Drains,
-  Operations,
-  OperationStatus,
-  ServiceRoutes,
-} from '../../deploy/contract/operation.ts'
-import type { Repairs, Restores } from '../../backups/contract/restore-operations.ts'
+import type { OperationStatus } from '../../deploy/contract/operation.ts'
 import type { HostRouter } from '../../deploy/contract/host-steps.ts'
-import type { Previews } from '../../pushes/contract/previews.ts'
-import type { Projects } from '../../deploy/contract/project.ts'
-import type { PushVariables } from '../../pushes/contract/repository.ts'
-import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
 import { type ClusterUseOf, SecretStore } from '../../deploy/secrets/secret-store.ts'
-import type { Secrets } from '../../deploy/contract/secrets.ts'
-import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
 import { CallerLedger } from '../../deploy/coordinator/caller-ledger.ts'
 import { ClusterUnusedData, type ClusterUnusedDataNeeds } from '../../deploy/coordinator/cluster-unused-data.ts'
 import { PlanRecovery } from '../../deploy/coordinator/cluster-recovery.ts'
@@ -41,7 +25,6 @@ import { ClusterDatabases } from '../../databases/coordinator/cluster-databases.
 import { probeOf } from '../../databases/coordinator/database-probes.ts'
 import { RolloutWatch } from '../../databases/coordinator/rollout-watch.ts'
 import { accountsStep } from '../../databases/coordinator/rotation.ts'
-import type { ProjectDeletions } from '../../deploy/contract/project-deletion.ts'
 import { DeletedProjects } from '../../deploy/coordinator/deletion/deleted-projects.ts'
 import { reusedNames } from '../../deploy/coordinator/deletion/reused-names.ts'
 import { StoredDeletions } from '../../deploy/coordinator/deletion/stored-deletions.ts'
@@ -56,15 +39,12 @@ import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrato
 import { createOrchestratorService } from '../../deploy/coordinator/orchestrator-service.ts'
 import { ClusterCheck } from '../../machines/coordinator/cluster-check.ts'
 import { FileProtection, type FileProtectionNeeds } from '../../machines/coordinator/file-protection.ts'
-import type { CopyGrowth } from '../../machines/contract/data-safety.ts'
 import type { BucketStatus } from '../../buckets/contract/bucket-schemas.ts'
-import type { NodeCheck } from '../../machines/contract/node-check.ts'
 import { createOperations, withOperations } from './create-operations.ts'
 import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
 import { OperationStore } from '../../deploy/coordinator/operations/operation-store.ts'
 import { PreviewStore } from '../../pushes/coordinator/previews/preview-store.ts'
 import { StoredPreviews } from '../../pushes/coordinator/previews/stored-previews.ts'
-import type { Proposals } from '../../pushes/contract/proposal.ts'
 import { StoredProposals } from '../../pushes/coordinator/stored-proposals.ts'
 import { ProjectStore } from '../../deploy/coordinator/projects/project-store.ts'
 import { StoredProjects } from '../../deploy/coordinator/projects/stored-projects.ts'
@@ -84,7 +64,6 @@ import { deploymentBackups, projectBackups } from '../../backups/coordinator/bac
 import { builtBundles } from '../../builds/coordinator/build-results.ts'
 import { originOf } from '../../builds/coordinator/repository-inputs.ts'
 import { projectBuilds } from '../../builds/coordinator/plan-build.ts'
-import type { BucketRepairs } from '../../buckets/contract/bucket-repairs.ts'
 import { CopyChanges } from '../../buckets/coordinator/copy-changes.ts'
 import { bucketCopies } from '../../buckets/coordinator/copy-checks.ts'
 import { withBuckets } from '../../buckets/plan/step-layout.ts'
@@ -95,13 +74,9 @@ import { variableSetOf } from '../../deploy/coordinator/variables/stored-variabl
 import { isDatabase } from '../../databases/engines/recognition.ts'
 import type { BucketFormOf } from '../../buckets/contract/bucket-form.ts'
 import { chooseBucketForm } from '../../buckets/coordinator/choose-bucket-form.ts'
-import type { VolumeImporting } from '../../buckets/contract/volume-import.ts'
-import type { DeployedBucket } from '../../base/services/buckets.ts'
 import { bucketDeployments, deployedBuckets } from '../../buckets/coordinator/bucket-deployments.ts'
-import type { LimitUse } from '../../base/cluster/limit-use.ts'
 import { serviceLimitUses } from '../../deploy/coordinator/limits/service-limits.ts'
 import { PlanSizeLimit } from '../../deploy/coordinator/plan-size-limit.ts'
-import type { UnconfirmedGrants } from '../../deploy/contract/project-access.ts'
 import { ProjectConfinement, type Deployers } from '../../deploy/coordinator/scopes/confinement.ts'
 import { ProjectScopes } from '../../deploy/coordinator/scopes/project-scopes.ts'
 import { ProjectGrants } from '../../deploy/coordinator/scopes/project-grants.ts'
@@ -157,74 +132,19 @@ export interface DeployCoordinatorOptions {
   isProjectImplicit?: boolean
 }
 
-/** Manages all deployments; coordinators only. */
-export interface DeployCoordinator extends Component {
-  readonly orchestrator: Orchestrator
-  readonly projects: Projects
-  readonly deletions: ProjectDeletions
-  readonly previews: Previews
-  readonly proposals: Proposals
-  readonly operations: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping & VolumeImporting
-  /** For the features that are created elsewhere. They register their steps before {@link startOperations}. */
-  readonly runner: OperationRunner
-  /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
-  startOperations(router: HostRouter): void
-  readonly upgrades: ClusterUpgrades
-  /** @see originOf */
-  readonly sourceOrigin: (project: string, source: string) => string
-  readonly nodeCheck: NodeCheck
-  readonly copyGrowth: CopyGrowth
-  readonly scopes: Pick<ProjectScopes, 'withTasks' | 'isStopped' | 'hasOwnCode' | 'removedTaskDatabases'> & {
-    /** Also knows the services that a project no longer has. */
-    projectOf(service: string): string | undefined
-    unconfirmedGrants(): UnconfirmedGrants[]
-  }
-  readonly bucketFormOf: BucketFormOf
-  readonly deployedBuckets: () => DeployedBucket[]
-  readonly secrets: Secrets
-  readonly bucketRepairs: BucketRepairs
-  readonly databases: Databases & Pick<ClusterDatabases, 'collations'>
-  readonly serviceBackups: ServiceBackups
-  readonly recovery: ClusterRecovery
-  /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
-  secretValue(name: string): string | undefined
-  readonly clusterUseOf: ClusterUseOf
-  /** The only access to the credentials of DNS zones. */
-  readonly zoneSecrets: {
-    value(name: string): string | undefined
-    usersOf(name: string): string[]
-  }
-  /** Also true before the service is deployed. */
-  readonly isPreviewService: (service: string) => boolean
-  /** @param project for a preview, the original */
-  pushVariables(project: string, isPreview: boolean): PushVariables
-  /**
-   * The built-in services `orchestrator` and `update_manager`. Register them before the node starts its services, because the stored state is
-   * loaded when these two services start.
-   */
-  readonly services: readonly ServiceDefinition[]
-  /** Returns the nodes that reported having the artifact. */
-  holdersOf(digest: ArtifactDigest): NodeId[]
-  /** Returns the services whose bundle exists only on this node. */
-  servicesOnlyHere(): string[]
-  /** Returns a hash of what a restore of the cluster cannot do without: secrets, projects, and the places of data and its backups. */
-  essentials(): string
-  readonly limitUses: () => LimitUse[]
-  /** Returns the bundles of all running and retained versions. */
-  retainedBundles(): Promise<ReadonlySet<ArtifactDigest>>
-}
-
 /**
  * Delay between startup and the first removal of old bundles. That removal is needed in case the store is full or the retention setting has
  * changed.
  */
 const OLD_VERSIONS_AFTER_MS = 10 * 60_000
 
+export type DeployCoordinator = ReturnType<typeof createDeployCoordinator>
+
 /** Creates the component that stores the desired state and sends each node its signed plan. */
 export function createDeployCoordinator(
   needs: DeployCoordinatorNeeds,
   { identity, softwareVersion, versionsKept, isProjectImplicit }: DeployCoordinatorOptions,
-): DeployCoordinator {
+) {
   const { clock, random, store, verifier, membership, calls, artifacts, isReserved, recovery, members } = needs
   const log = needs.log.child('Orchestrator')
   const state = new DesiredState(store)
@@ -501,20 +421,16 @@ export function createDeployCoordinator(
     previews,
     proposals,
     operations,
+    /** For the features that are created elsewhere. They register their steps before {@link startOperations}. */
     runner,
     upgrades,
-    sourceOrigin: (project, source) => originOf({ records, artifacts }, project, source),
+    sourceOrigin: (project: string, source: string) => originOf({ records, artifacts }, project, source),
     nodeCheck,
     copyGrowth: fileProtection,
-    scopes: {
-      withTasks: (project) => scopes.withTasks(project),
-      isStopped: (service) => scopes.isStopped(service),
-      hasOwnCode: (deployment) => scopes.hasOwnCode(deployment),
-      removedTaskDatabases: () => scopes.removedTaskDatabases(),
-      projectOf: (service) => scopes.projectOf(service),
-      unconfirmedGrants: () => grants.unconfirmed(),
-    },
-    startOperations(provided) {
+    scopes,
+    grants,
+    /** Resumes the stored operations and accepts new ones. They need the hosts, which are loaded after this component has started. */
+    startOperations(provided: HostRouter) {
       hosts = provided
       hosts.onChange(() => reconciler.requestPass())
       reconciler.requestPass()
@@ -533,19 +449,31 @@ export function createDeployCoordinator(
     }),
     databases,
     bucketRepairs: new CopyChanges({ state, reconciler }),
+    /** Returns a secret's current value for the coordinator's own use, or undefined if it does not exist. */
     secretValue,
     deployedBuckets: () => deployedBuckets(state.plans()),
-    bucketFormOf: (request, project) =>
-      chooseBucketForm({ ...databaseNeeds, limitChecks, dataBytesOf }, request, project),
+    bucketFormOf: (...request: Parameters<BucketFormOf>) =>
+      chooseBucketForm({ ...databaseNeeds, limitChecks, dataBytesOf }, ...request),
     clusterUseOf: secretStore.clusterUseOf,
+    /** The only access to the credentials of DNS zones. */
     zoneSecrets: {
-      value: (name) => secretStore.zoneCredential(name),
-      usersOf: (name) => [...orchestrator.usersOf(name), ...(serviceBackups.usesSecret(name) ? ['backups'] : [])],
+      value: (name: string) => secretStore.zoneCredential(name),
+      usersOf: (name: string) => [
+        ...orchestrator.usersOf(name),
+        ...(serviceBackups.usesSecret(name) ? ['backups'] : []),
+      ],
     },
-    isPreviewService: (service) =>
+    /** Also true before the service is deployed. */
+    isPreviewService: (service: string) =>
       [...service.matchAll(/-|$/g)].some(({ index }) => isPreview(service.slice(0, index))),
-    pushVariables: (...target) => pushVariables({ ...variableNeeds, previews }, ...target),
+    /** @param project for a preview, the original */
+    pushVariables: (...target: [project: string, isPreview: boolean]) =>
+      pushVariables({ ...variableNeeds, previews }, ...target),
     serviceBackups,
+    /**
+     * The built-in services `orchestrator` and `update_manager`. Register them before the node starts its services, because the stored state is
+     * loaded when these two services start.
+     */
     services: [
       createOrchestratorService(
         {
@@ -584,13 +512,16 @@ export function createDeployCoordinator(
       ),
       createUpdateManagerService({ orchestrator: entrance }, { softwareVersion }),
     ],
-    holdersOf: (digest) => reconciler.holdersOf(digest),
+    /** Returns the nodes that reported having the artifact. */
+    holdersOf: (digest: ArtifactDigest) => reconciler.holdersOf(digest),
+    /** Returns the services whose bundle exists only on this node. */
     servicesOnlyHere: () => reconciler.servicesOnlyOn(identity.nodeId),
     limitUses: () => [
       ...serviceLimitUses(state),
       ...secretStore.limitUses(),
       ...new PlanSizeLimit({ state, reconciler }).limitUses(),
     ],
+    /** Returns a hash of what a restore of the cluster cannot do without: secrets, projects, and the places of data and its backups. */
     essentials: () =>
       hash(
         'sha256',
@@ -603,8 +534,9 @@ export function createDeployCoordinator(
           serviceBackups.destinations(),
         ]),
       ),
+    /** Returns the bundles of all running and retained versions. */
     retainedBundles: async () => (await retained.all()).kept,
-    async start() {
+    async start(_signal: AbortSignal) {
       rolloutWatch.start()
       confinement.start()
       migrations.start()

@@ -38,13 +38,8 @@ export interface GatewayParts {
 
 export function createGatewayParts(
   access: ClusterAccess,
-  {
-    services,
-    tunnels,
-    log,
-    shim,
-  }: { services: ServiceManager; tunnels: OpenTunnels } & Pick<NodeOptions, 'log' | 'shim'>,
-  { stateDirectory, otlp, gatewayInterfaces }: NodeOptions['config'],
+  { services, tunnels }: { services: ServiceManager; tunnels: OpenTunnels },
+  { config: { stateDirectory, otlp, gatewayInterfaces }, log, shim }: NodeOptions,
 ): GatewayParts {
   const { identity, vault, gossip, transport, verifier, trust, control } = access
   const common = { clock, random, log, store: vault.store, membership: gossip }

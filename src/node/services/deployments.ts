@@ -1,9 +1,7 @@
 import { totalmem, uptime } from 'node:os'
 import { join } from 'node:path'
 import type { Component } from '../../base/component.ts'
-import type { NodeIdentity } from '../../base/cluster/identity.ts'
-import { type Logger, silentLogger } from '../../base/logging/log.ts'
-import type { Membership } from '../../base/cluster/member.ts'
+import { silentLogger } from '../../base/logging/log.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { ReplicaRoutes, UsePermit } from '../../base/services/uses.ts'
 import { VERSION } from '../../base/version.ts'
@@ -18,11 +16,10 @@ import {
   imageFailure,
   layersOf,
 } from '../../bundles/index.ts'
-import { createArtifactExchange, DeployAgent, deploymentsIn, type NodeVerifier } from '../../deploy/index.ts'
+import { createArtifactExchange, DeployAgent, deploymentsIn } from '../../deploy/index.ts'
 import { createUpgradeAgent } from '../../upgrades/agent/upgrade-agent.ts'
 import { EngineBuilds } from '../../builds/agent/engine/engine-builds.ts'
 import { NodeBuilds } from '../../builds/agent/node-builds.ts'
-import type { ReleaseControl } from '../../upgrades/agent/release-control.ts'
 import { createServiceData, installationId } from '../../data/index.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import {
@@ -34,7 +31,6 @@ import {
 } from '../../platform/index.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/index.ts'
 import {
-  type ContainerEngine,
   dataDirectoryOf,
   engineFiles,
   installationFileOf,
@@ -42,43 +38,26 @@ import {
   type ServiceManager,
   recordSharedHomes,
   servicesStateOf,
-  type WriteWatch,
 } from '../../runtime/index.ts'
-import type { Caller, ServiceDefinition, ServiceDirectory } from '../../service/index.ts'
-import { createRecovery, type Vault } from '../../storage/index.ts'
-import type { Control } from '../control/control.ts'
-import { type Development, inSourceFolder } from '../development.ts'
+import type { ServiceDefinition } from '../../service/index.ts'
+import { createRecovery } from '../../storage/index.ts'
+import { inSourceFolder } from '../development.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import { buildTool, folderThreadUrl } from '../../platform/release-files.ts'
 import { releasesDirectory } from '../../upgrades/agent/selected-release.ts'
 import { agentFeatures } from './agent-features.ts'
 import { BundleMirror } from './bundle-mirror.ts'
 import type { CheckedSite } from '../../base/services/pages.ts'
-import type { NodeProjects } from './node-projects.ts'
+import type { ClusterAccess } from '../join-cluster.ts'
+import type { NodeOptions } from '../options.ts'
 
-export interface DeploymentsNeeds {
-  log: Logger
-  vault: Vault
-  control: Control
-  verifier: NodeVerifier
-  membership: Membership
-  program: ReleaseControl
-  engine: ContainerEngine | undefined
-  writes: WriteWatch
+export interface DeploymentsNeeds extends ClusterAccess {
   /** Closes the connections to and between the copies of databases that the plan no longer allows. */
   enforceRoutes: () => void
   /** Returns the local address at which a service reaches a target of its `uses`. */
   useAddress: (service: string, target: string) => Promise<string | undefined>
-  projects: NodeProjects
-  development: Development | undefined
   /** This node's service runtime, which runs the deployed services and makes calls to other nodes. */
-  services: ServiceDirectory & Caller & Pick<ServiceManager, 'host' | 'scopes' | 'eventMethodsOf'>
-}
-
-export interface DeploymentsOptions {
-  identity: NodeIdentity
-  stateDirectory: string
-  artifactStoreBytesMax: number
+  services: ServiceManager
 }
 
 /** The deployment components that every node has. They apply the node's plan. */
@@ -110,23 +89,11 @@ export interface DeploymentComponents {
 /** Creates the deployment components. File stores are started here, because they must scan their directories before the first request. */
 export async function createDeployments(
   stack: ComponentStack,
-  {
-    log,
-    vault,
-    control,
-    verifier,
-    membership,
-    services,
-    program,
-    engine,
-    writes,
-    enforceRoutes,
-    useAddress,
-    projects,
-    development,
-  }: DeploymentsNeeds,
-  { identity, stateDirectory, artifactStoreBytesMax }: DeploymentsOptions,
+  needs: DeploymentsNeeds,
+  { config: { stateDirectory, artifactStoreBytesMax }, log, program, projects, development }: NodeOptions,
 ): Promise<DeploymentComponents> {
+  const { identity, vault, control, verifier, gossip: membership, engine, writes } = needs
+  const { services, enforceRoutes, useAddress } = needs
   const { cluster } = identity
   const common = { clock, random, log, membership, calls: services }
   const options = { identity, softwareVersion: VERSION }

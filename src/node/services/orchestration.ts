@@ -1,70 +1,20 @@
 import { join } from 'node:path'
 import { repackBundle } from '../../updates/coordinator/replace-images.ts'
 import { isReservedName } from '../../base/services/service-name.ts'
-import type { Component } from '../../base/component.ts'
-import type { NodeId } from '../../base/cluster/identity.ts'
 import { VERSION } from '../../base/version.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { Projects } from '../../deploy/contract/project.ts'
-import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import type { ClusterRecovery } from '../../deploy/contract/recovery.ts'
-import type { Secrets } from '../../deploy/contract/secrets.ts'
-import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
-import { createDeployCoordinator, type DeployCoordinator } from '../coordinator/deploy-coordinator.ts'
-import type { ArtifactRepository } from '../../bundles/index.ts'
+import { createDeployCoordinator } from '../coordinator/deploy-coordinator.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
-import type { ServiceDefinition } from '../../service/index.ts'
 import { projectDeployers } from '../../access/accounts/project-deployers.ts'
 import { ClusterTasks } from '../../tasks/index.ts'
 import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 
-/** The leader's deployment components, which create the plans and run upgrades. */
 const REPACK_MS_MAX = 60_000
 
-export interface Orchestration {
-  /** Built-in services. They load the stored state when they start. */
-  definitions: ServiceDefinition[]
-  /** Start these after services and gossip. */
-  components: Component[]
-  tasks: ClusterTasks
-  scopes: DeployCoordinator['scopes']
-  secretValue: (name: string) => string | undefined
-  zoneSecrets: DeployCoordinator['zoneSecrets']
-  isPreviewService: DeployCoordinator['isPreviewService']
-  deployedBuckets: DeployCoordinator['deployedBuckets']
-  limitUses: DeployCoordinator['limitUses']
-  essentials: DeployCoordinator['essentials']
-  pushVariables: DeployCoordinator['pushVariables']
-  /** Returns the services whose bundle exists only on this coordinator. */
-  servicesOnlyHere: () => string[]
-  /** Returns the bundles that the cluster's state names. */
-  bundles: () => Promise<ArtifactDigest[]>
-  holdersOf: (digest: ArtifactDigest) => NodeId[]
-  startOperations: DeployCoordinator['startOperations']
-  /** Components used by the HTTP API. */
-  admin: {
-    deployments: Orchestrator
-    projects: Projects
-    deletions: DeployCoordinator['deletions']
-    previews: DeployCoordinator['previews']
-    proposals: DeployCoordinator['proposals']
-    operations: DeployCoordinator['operations']
-    sourceOrigin: DeployCoordinator['sourceOrigin']
-    nodeCheck: DeployCoordinator['nodeCheck']
-    copyGrowth: DeployCoordinator['copyGrowth']
-    secrets: Secrets
-    isClusterSecret: (name: string) => boolean
-    bucketRepairs: DeployCoordinator['bucketRepairs']
-    bucketFormOf: DeployCoordinator['bucketFormOf']
-    databases: DeployCoordinator['databases']
-    serviceBackups: ServiceBackups
-    artifacts: ArtifactRepository
-    recovery: ClusterRecovery
-  }
-}
+export type Orchestration = ReturnType<typeof createOrchestration>
 
-/** Creates the leader's deployment components. */
+/** Creates the leader's deployment components, which create the plans and run upgrades. */
 export function createOrchestration(
   {
     node,
@@ -73,7 +23,7 @@ export function createOrchestration(
     term,
   }: ControlPlaneNeeds,
   { config, log, development }: NodeOptions,
-): Orchestration {
+) {
   const { identity, signer, verifier, services } = node
   const { store, describe } = node.deployments
   const withRelease = (digests: ReadonlySet<ArtifactDigest>): ReadonlySet<ArtifactDigest> => {
@@ -151,21 +101,16 @@ export function createOrchestration(
     },
   )
   return {
+    ...coordinator,
+    /** Built-in services. They load the stored state when they start. */
     definitions: [coordinator.upgrades.service, ...coordinator.services],
+    /** Start these after services and gossip. */
     components: [coordinator, coordinator.upgrades, tasks],
     tasks,
-    scopes: coordinator.scopes,
-    secretValue: (name) => coordinator.secretValue(name),
-    zoneSecrets: coordinator.zoneSecrets,
-    isPreviewService: coordinator.isPreviewService,
-    deployedBuckets: coordinator.deployedBuckets,
     limitUses: () => [...coordinator.limitUses(), ...store.limitUses()],
-    essentials: () => coordinator.essentials(),
-    pushVariables: (...target) => coordinator.pushVariables(...target),
-    servicesOnlyHere: () => coordinator.servicesOnlyHere(),
+    /** Returns the bundles that the cluster's state names. */
     bundles: async () => [...withRelease(await coordinator.retainedBundles())],
-    holdersOf: (digest) => coordinator.holdersOf(digest),
-    startOperations: (router) => coordinator.startOperations(router),
+    /** Components used by the HTTP API. */
     admin: {
       deployments: coordinator.orchestrator,
       projects: coordinator.projects,
@@ -177,7 +122,7 @@ export function createOrchestration(
       nodeCheck: coordinator.nodeCheck,
       copyGrowth: coordinator.copyGrowth,
       secrets: coordinator.secrets,
-      isClusterSecret: (name) => coordinator.clusterUseOf(name) !== undefined,
+      isClusterSecret: (name: string) => coordinator.clusterUseOf(name) !== undefined,
       bucketRepairs: coordinator.bucketRepairs,
       bucketFormOf: coordinator.bucketFormOf,
       databases: coordinator.databases,

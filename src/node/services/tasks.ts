@@ -1,9 +1,6 @@
 import { join } from 'node:path'
-import type { NodeIdentity } from '../../base/cluster/identity.ts'
-import type { Membership } from '../../base/cluster/member.ts'
-import type { Logger } from '../../base/logging/log.ts'
 import { DATABASE_SECRETS } from '../../base/services/databases.ts'
-import { type ControlStore, put } from '../../base/store/control-store.ts'
+import type { ControlStore } from '../../base/store/control-store.ts'
 import type { PortConnector } from '../../gateway/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
 import { logStoreThreadUrl } from '../../platform/release-files.ts'
@@ -13,14 +10,13 @@ import { NodeTasks, TaskDisk } from '../../tasks/index.ts'
 import type { TaskCalls } from '../../tasks/thread/index.ts'
 import { storeThreads } from '../../telemetry/index.ts'
 import type { DeploymentComponents } from './deployments.ts'
+import type { ClusterAccess } from '../join-cluster.ts'
+import type { NodeOptions } from '../options.ts'
+import { storedKey } from './stored-key.ts'
 
 const KEY = 'tasks/key'
-const KEY_BYTES = 32
 
 export interface TaskWiringNeeds {
-  log: Logger
-  store: ControlStore
-  membership: Membership
   services: ServiceManager
   specOf: DeploymentComponents['specOf']
   connectToPort: PortConnector
@@ -30,12 +26,13 @@ export interface TaskWiringNeeds {
 
 /** Creates the node's tasks. Those on its disk are encrypted with a key stored in the vault. */
 export function createTasks(
-  { log, store, membership, services, specOf, connectToPort, announce, spans }: TaskWiringNeeds,
-  { identity, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
+  { identity, vault, gossip: membership }: ClusterAccess,
+  { services, specOf, connectToPort, announce, spans }: TaskWiringNeeds,
+  { config: { stateDirectory }, log }: NodeOptions,
 ): NodeTasks {
   const directory = join(stateDirectory, 'tasks')
   const openThread = () => storeThreads(logStoreThreadUrl())<TaskCalls>('tasks', directory)
-  const disk = new TaskDisk({ files, random, openThread, key: keyIn(store) }, directory)
+  const disk = new TaskDisk({ files, random, openThread, key: keyIn(vault.store) }, directory)
 
   async function openDatabase(service: string, project: string, signal: AbortSignal) {
     const instances = services.host.stateOf(service)?.instances ?? []
@@ -63,16 +60,8 @@ export function createTasks(
 /** Returns a function that reads the key once, and creates it if there is none. */
 function keyIn(store: ControlStore): () => Promise<Uint8Array> {
   let known: Promise<Uint8Array> | undefined
-  const read = async (): Promise<Uint8Array> => {
-    const stored = await store.get(KEY)
-    if (stored) return stored.value
-
-    const created = random.bytes(KEY_BYTES)
-    await put(store, KEY, created)
-    return created
-  }
   return () =>
-    (known ??= read().catch((error: unknown) => {
+    (known ??= storedKey(store, KEY).catch((error: unknown) => {
       known = undefined
       throw error
     }))

@@ -1,13 +1,9 @@
 import type { Component } from '../../base/component.ts'
-import type { NodeIdentity } from '../../base/cluster/identity.ts'
-import type { Logger } from '../../base/logging/log.ts'
-import type { Membership } from '../../base/cluster/member.ts'
-import type { OpenPort } from '../../base/services/open-ports.ts'
-import type { StalePart } from '../../base/system/stale-part.ts'
 import { VERSION } from '../../base/version.ts'
 import {
   createIoCounters,
   createLoopLagMeter,
+  createMachineFacts,
   diskFacts,
   folderSizes,
   systemClock as clock,
@@ -16,28 +12,21 @@ import {
   watchDockerPackages,
 } from '../../platform/index.ts'
 import type { GatewayTraffic } from '../../gateway/contract/host-traffic.ts'
-import { type ServiceManager, type SandboxFailure, systemTools } from '../../runtime/index.ts'
+import { type PortGuard, type ServiceManager, type SandboxFailure, systemTools } from '../../runtime/index.ts'
 import type { ServiceDefinition } from '../../service/index.ts'
 import type { NodeTasks } from '../../tasks/index.ts'
 import type { MachineReading } from '../../telemetry/contract/dashboard-source.ts'
-import { type ClusterMetrics, MachineSampler, MetricsReporter, type MachineSource } from '../../telemetry/index.ts'
+import { type ClusterMetrics, MachineSampler, MetricsReporter } from '../../telemetry/index.ts'
+import type { ClusterAccess } from '../join-cluster.ts'
+import type { NodeOptions } from '../options.ts'
+import { imageBytesOf } from '../services/engine.ts'
 
 export interface MetricsNeeds {
-  log: Logger
-  machine: MachineSource
-  membership: Membership
   services: ServiceManager
-  /** Unix milliseconds. */
-  certificate: () => { notBeforeMs: number; notAfterMs: number }
   /** Returns statistics on external requests, or undefined while the node is not a gateway. */
   traffic: () => GatewayTraffic | undefined
-  tasks: NodeTasks['report']
-  /** Returns the metrics of all nodes while this node is a coordinator. */
-  cluster: () => ClusterMetrics | undefined
-  staleParts: (() => Promise<StalePart[]>) | undefined
-  openPorts: () => Promise<OpenPort[]>
-  /** Set if the node has a container engine. */
-  imageBytes: (() => Promise<number>) | undefined
+  tasks: NodeTasks
+  portGuard: PortGuard
 }
 
 /** The components with which every node measures itself. */
@@ -52,23 +41,13 @@ export interface Metrics {
 }
 
 export function createMetrics(
-  {
-    log,
-    machine,
-    membership,
-    services,
-    certificate,
-    traffic,
-    tasks,
-    cluster,
-    staleParts,
-    openPorts,
-    imageBytes,
-  }: MetricsNeeds,
-  { identity: { nodeId, role }, stateDirectory }: { identity: NodeIdentity; stateDirectory: string },
+  { identity: { nodeId, role }, gossip: membership, trust, control, engine }: ClusterAccess,
+  { services, traffic, tasks, portGuard }: MetricsNeeds,
+  { config: { stateDirectory }, log, staleParts }: NodeOptions,
 ): Metrics {
+  const cluster = (): ClusterMetrics | undefined => control.coordinator?.metrics
   const sampler = new MachineSampler(
-    { clock, log, machine, io: createIoCounters(), openLoopLag: createLoopLagMeter },
+    { clock, log, machine: createMachineFacts(), io: createIoCounters(), openLoopLag: createLoopLagMeter },
     { statePath: stateDirectory },
   )
   let failure: SandboxFailure | undefined
@@ -90,19 +69,19 @@ export function createMetrics(
       services,
       host: services.host,
       sampler,
-      certificate,
+      certificate: () => trust.credentials.certificate(),
       callsByNode: () => services.callsByNode(),
       traffic,
-      tasks,
+      tasks: () => tasks.report(),
       sandboxFailure,
       staleParts: previousResult(staleParts, []),
-      openPorts: previousResult(openPorts, []),
+      openPorts: previousResult(() => portGuard.openPorts(), []),
       needsReboot: previousResult(needsReboot, false),
       dockerUpdate: previousResult(watchDockerPackages(), undefined),
       own: { report: (from, report) => void cluster()?.report(from, report) },
       folderSizes,
       diskFacts,
-      imageBytes,
+      imageBytes: engine && (() => imageBytesOf(engine)),
     },
     { nodeId, role, softwareVersion: VERSION, stateDirectory },
   )

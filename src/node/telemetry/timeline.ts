@@ -1,24 +1,14 @@
-import type { AuditFeed } from '../../base/logging/audit.ts'
 import type { Component } from '../../base/component.ts'
-import type { ControlStore } from '../../base/store/control-store.ts'
-import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Logger } from '../../base/logging/log.ts'
-import type { Membership } from '../../base/cluster/member.ts'
 import type { NewTimelineEvent } from '../../telemetry/contract/timeline.ts'
 import { watchUpgrades } from '../../upgrades/coordinator/upgrade-record.ts'
-import type { DatabaseActivities } from '../../databases/contract/activity.ts'
-import type { Operations } from '../../deploy/contract/operation.ts'
-import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
-import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
 import { watchTrustEvents } from '../../pki/coordinator/index.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
-import type { Caller } from '../../service/index.ts'
+import { contextOfNode } from '../../service/index.ts'
 import type { AlertsApi } from '../../telemetry/contract/alert-schemas.ts'
 import type { WhySource } from '../../telemetry/contract/why-schemas.ts'
 import {
   alertSenders,
   type AlertsNeeds,
-  type AlertTargets,
   ClusterProblems,
   ClusterAlerts,
   createHeartbeat,
@@ -29,30 +19,23 @@ import {
 } from '../../telemetry/coordinator/index.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
-import type { HostFinding } from '../../gateway/contract/gateway-admin.ts'
-import type { CoordinatorParts } from '../control/coordinator-parts.ts'
+import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { ContainerTrial } from '../../base/services/container-trial.ts'
 import type { LimitUse } from '../../base/cluster/limit-use.ts'
+import { projectAudience } from '../../access/coordinator/index.ts'
+import { dashboardOrigin } from '../../gateway/index.ts'
+import type { GatewayControl } from '../gateway/gateway-control.ts'
+import type { NodeOptions } from '../options.ts'
+import type { Orchestration } from '../services/orchestration.ts'
 
-export interface ClusterTimelineNeeds extends CoordinatorParts, Pick<AlertsNeeds, 'audienceOf' | 'external'> {
-  log: Logger
-  membership: Membership
-  calls: Caller
-  store: ControlStore
-  audit: AuditFeed
-  deployments: Orchestrator
-  operations: Operations
-  serviceBackups: ServiceBackups
-  activity: DatabaseActivities
+const FIREWALL_TIMEOUT_MS = 20_000
+
+export interface ClusterTimelineNeeds extends ControlPlaneNeeds, Pick<AlertsNeeds, 'external'> {
   /** Returns the problems that other components have found. */
   findings: () => Finding[]
   changeRemedy: (service: string) => string | undefined
   onForeignLock: (clients: readonly string[]) => void
   backups: ScheduledBackups | undefined
-  isRevoked: (nodeId: NodeId) => boolean
-  /** Checks each step of a client's route to a host. Resolves to undefined for an unknown host. */
-  checkFirewall?: (nodeId: string) => Promise<ContainerTrial>
-  checkHost: ((host: string) => Promise<HostFinding[] | undefined>) | undefined
 }
 
 /** The cluster's timeline and alerts. Leader only. */
@@ -67,38 +50,26 @@ export interface ClusterTimeline {
 /** Creates the alerts, and the components that turn the cluster's changes into timeline events. */
 export function createTimeline(
   {
-    log,
-    membership,
-    store,
-    logs,
-    timeline,
-    audit,
-    deployments,
-    operations,
-    serviceBackups,
-    activity,
-    metrics,
+    node,
+    coordinator,
+    authority,
+    term,
     findings,
     changeRemedy,
     onForeignLock,
-    isRevoked,
-    checkHost,
-    checkFirewall,
     backups,
-    audienceOf,
     external,
-    calls,
   }: ClusterTimelineNeeds,
-  {
-    cluster,
-    dashboardUrl,
-    alerts: targets,
-  }: {
-    cluster: string
-    dashboardUrl: () => string
-    alerts: AlertTargets & { heartbeat: string | undefined; webhookSecret?: string }
-  },
+  { admin }: Orchestration,
+  { admin: gatewayAdmin, checkHost }: GatewayControl,
+  { config: { alerts: targets }, log }: NodeOptions,
 ): ClusterTimeline {
+  const { gossip: membership, services: calls, audit, identity } = node
+  const { logs, timeline, metrics } = coordinator
+  const { deployments, operations, serviceBackups } = admin
+  const { activity } = admin.databases
+  const { store } = term
+
   const databases = new DatabaseWatch({ clock, activity, onForeignLock, visits: () => metrics.traffic.visits() })
   const traces = new KeptTraces({ clock, random, log, membership, calls, logs })
   const problems = new ClusterProblems({
@@ -110,7 +81,7 @@ export function createTimeline(
     deployments,
     operations,
     serviceBackups,
-    isRevoked,
+    isRevoked: (nodeId) => authority.ca.holder(nodeId)?.revoked_at_ms !== undefined,
     findings,
     logs,
     changeRemedy,
@@ -124,13 +95,13 @@ export function createTimeline(
       membership,
       problems,
       logs,
-      audienceOf,
+      audienceOf: (project) => projectAudience({ ...admin, membership, gatewayAdmin }, project),
       external,
       recorder: timeline,
       senders: alertSenders(clock, targets),
       webhookSecret: targets.webhookSecret,
     },
-    { cluster, dashboardUrl },
+    { cluster: identity.cluster, dashboardUrl: () => `${dashboardOrigin(gatewayAdmin) ?? node.publicUrl()}/dashboard` },
   )
   backups?.onEnd((places) => recordBackups(timeline, places, clock.wallMs()))
   return {
@@ -164,7 +135,11 @@ export function createTimeline(
         timeline,
         logs,
         checkHost,
-        checkFirewall,
+        async checkFirewall(nodeId) {
+          const { signal } = new AbortController()
+          const context = contextOfNode({ clock, random }, identity, 'system', FIREWALL_TIMEOUT_MS, signal)
+          return (await calls.call('system/check_firewall', {}, context, nodeId)) as ContainerTrial
+        },
       }),
       alerts,
       problems,

@@ -50,7 +50,10 @@ export interface CertificateAuthorityOptions {
 
 type NodeRecord = Registration['certificate']
 
-/** The cluster's certificate authority: a root that signs one issuing CA, which in turn signs node certificates. It must be started before use. */
+/**
+ * The cluster's certificate authority: a root that signs one issuing CA, which in turn signs node certificates.
+ * It must be started before use. `start` loads the CA from the control store, or creates and stores one if there is none.
+ */
 export class CertificateAuthority implements Component {
   readonly name = 'certificate authority'
   readonly #needs: AuthorityStoreNeeds

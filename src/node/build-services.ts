@@ -3,10 +3,7 @@ import type { Component } from '../base/component.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../base/store/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
-import { PortGuard, ServiceManager,
-  ShimListeners,
-  type StoppedServices,
-} from '../runtime/index.ts'
+import { PortGuard, ServiceManager, ShimListeners, type StoppedServices } from '../runtime/index.ts'
 import { bothListeners, requireService, method, type ServiceDefinition } from '../service/index.ts'
 import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../platform/index.ts'
 import { UseTunnels, OpenTunnels, type PortConnector } from '../gateway/index.ts'

@@ -56,7 +56,7 @@ export function startServices(
   for (const service of [caller, ...servicesOf({ nodeId, role, clock, random })]) manager.register(service)
   manager.onChange(() => gossip.update({ services: manager.records() }))
   // As on a real node, a service that cannot start is listed as failed. Any other failure is a bug and fails the test.
-  void manager.start(new AbortController().signal)
+  void manager.start()
   return {
     get proxy() {
       if (!proxy) throw new Error(`The services on ${nodeId} have not started yet. Advance the clock first.`)

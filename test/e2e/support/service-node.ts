@@ -117,7 +117,7 @@ export async function startServices(
     membership.set(identity, manager.records())
     look()
   })
-  await manager.start(new AbortController().signal)
+  await manager.start()
   membership.set(identity, manager.records())
   return {
     manager,

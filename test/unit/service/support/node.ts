@@ -117,7 +117,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   )
   manager.onChange(() => membership.set(identity, manager.records()))
   for (const service of services) manager.register(service)
-  await manager.start(new AbortController().signal)
+  await manager.start()
   membership.set(identity, manager.records())
   return { identity, manager, membership, peers, clock }
 }

@@ -12,7 +12,12 @@ import {
   type Gossip,
   type MethodPriority,
 } from '../network/index.ts'
-import { createMachineFacts, systemClock as clock, systemRandom as random } from '../platform/index.ts'
+import {
+  createMachineFacts,
+  systemClock as clock,
+  systemRandom as random,
+  type MachineFacts,
+} from '../platform/index.ts'
 import { installedNodejs } from '../platform/os/index.ts'
 import { createPeers, createTransport, formatHostPort, type MovablePeers, type Transport } from '../transport/index.ts'
 import { losesLargePackets } from './probe-mtu.ts'
@@ -27,7 +32,6 @@ import { nodeLabels, startEngine } from './services/engine.ts'
 import { type ContainerEngine, installedRuntimes, systemTools, WriteWatch } from '../runtime/index.ts'
 import { installedServers } from '../databases/agent/installed-servers.ts'
 import type { NodeOptions } from './options.ts'
-import type { MachineFacts } from '../platform/machine-facts.ts'
 import { plainRevocationList } from './trust/plain-revocation-list.ts'
 import { establishTrust, type Trust } from './trust/trust.ts'
 import { installedGarage } from '../buckets/agent/installed-garage.ts'

@@ -1,7 +1,7 @@
 export { boundLogFile } from './bounded-log-file.ts'
 export { folderSizes } from './folder-sizes.ts'
 export { freeBuffersEarly } from './free-buffers-early.ts'
-export { createMachineFacts, diskFacts } from './machine-facts.ts'
+export { createMachineFacts, diskFacts, type MachineFacts } from './machine-facts.ts'
 export { createHttpPost } from './http-post.ts'
 export { interfaceFacts } from './interface-facts.ts'
 export { createIoCounters } from './io-counters.ts'

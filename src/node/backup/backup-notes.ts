@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { utf8 } from '../../base/binary/bytes.ts'
 import type { Files } from '../../base/files.ts'
-import { replaceFile } from '../../base/write-file.ts'
+import { replaceFile } from '../../platform/os/index.ts'
 
 /**
  * Record of manual backup actions. It is stored next to the vault instead of inside it, because the backup commands may run while the node

@@ -3,7 +3,7 @@ import { messageOf } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import { isDiskFull } from '../../base/system/system-errors.ts'
 import type { Clock } from '../../base/time.ts'
-import { createFile } from '../../base/write-file.ts'
+import { createFile } from '../../platform/os/index.ts'
 
 /** A shorter stall is cheaper to wait for than a failover. */
 const STALL_MS = 15_000

@@ -15,8 +15,8 @@ import { gossipStatsMethod, type GossipStatsNeeds } from './gossip-stats.ts'
 import { type PingNeeds, pingMethod } from './ping.ts'
 import { type NodeTasks, taskMethods } from '../../tasks/index.ts'
 import { RECALLED_MAX, SEALED_LENGTH_MAX } from '../../pki/index.ts'
-import type { MachineFacts } from '../../platform/machine-facts.ts'
 import type { ServiceAccountRecord } from '../../base/cluster/member.ts'
+import type { MachineFacts } from '../../platform/index.ts'
 
 export interface SystemServiceNeeds {
   clock: Clock

@@ -4,7 +4,7 @@ import type { Files } from '../../base/files.ts'
 import { systemFiles } from '../../platform/index.ts'
 import { hideFolderFromGit, hideFromGit, hideFromRepository } from '../../storage/index.ts'
 import { formatMachineJoinSecret, type MachineJoinSecret, parseMachineJoinSecret } from '../../pki/index.ts'
-import { replaceFile } from '../../base/write-file.ts'
+import { replaceFile } from '../../platform/os/index.ts'
 
 /** Contents of the operator credential file (`operator.json`). The user who runs a coordinator signs in with this file. */
 export interface OperatorFile {

@@ -10,7 +10,7 @@ import { VERSION } from '../../base/version.ts'
 import { messageWithLocation } from '../../service/definition/module-loader.ts'
 import { isModule, readSource, sharedImports, typeScriptPackages } from '../../service/definition/source-imports.ts'
 import { configFor, stopEsbuild, needsTranspiling, transpile } from '../../service/definition/transpile.ts'
-import { replaceFile } from '../../base/write-file.ts'
+import { replaceFile } from '../../platform/os/index.ts'
 
 /** Maximum number of files to transpile. A larger service needs a build step. */
 const MODULES_MAX = 2_000

@@ -3,9 +3,8 @@ import { utf8 } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import { runChild } from '../../platform/os/index.ts'
+import { runChild, replaceFile } from '../../platform/os/index.ts'
 import { processesWith, statOf } from './linux-processes.ts'
-import { replaceFile } from '../../base/write-file.ts'
 
 /** Environment variable set in every service process. Identifies the node and instance that the process belongs to. */
 export const MARK_VARIABLE = 'P2P_SERVICE_INSTANCE'

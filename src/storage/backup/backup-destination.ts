@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { StorageError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import { explainSystemError, systemCode } from '../../base/system/system-errors.ts'
-import { createFile } from '../../base/write-file.ts'
+import { createFile } from '../../platform/os/index.ts'
 
 /** A directory or bucket that stores backups. */
 export interface BackupDestination {

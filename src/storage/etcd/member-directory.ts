@@ -5,7 +5,7 @@ import type { Files } from '../../base/files.ts'
 import { explainSystemError, systemCode } from '../../base/system/system-errors.ts'
 import { refusalError } from './errors.ts'
 import { compareVersions } from './program.ts'
-import { createFile } from '../../base/write-file.ts'
+import { createFile } from '../../platform/os/index.ts'
 
 const SPEC_FILE = 'member.json'
 /** Exists until the member has stored data. Without it, a missing data directory means lost data, and etcd must not start an empty cluster. */

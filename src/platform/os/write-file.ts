@@ -1,4 +1,4 @@
-import type { Files } from './files.ts'
+import type { Files } from '../../base/files.ts'
 
 /**
  * Creates a file that only its owner can read. If `isSynced` is set, its content is durable afterwards.

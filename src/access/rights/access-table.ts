@@ -47,6 +47,7 @@ export const ACCESS = {
   'GET /metrics': { ...AUTHENTICATED, tokens: ['metrics'] },
   'GET /metrics/targets': { ...AUTHENTICATED, tokens: ['metrics'] },
   'GET /openapi.json': AUTHENTICATED,
+  'POST /p2p/v1/channel': NODES,
   'POST /rpc': { ...AUTHENTICATED, scope: 'handler', job: 'call a method' },
 
   // The documentation pages contain no cluster data. They load /openapi.json, which requires a credential.

@@ -3,6 +3,7 @@ import { ACCESS, type RouteKey } from '../../access/rights/access-table.ts'
 /** Routes that are read-only despite their HTTP method, or whose action is already audited elsewhere. */
 const NOT_AUDITED: ReadonlySet<RouteKey> = new Set<RouteKey>([
   'POST /rpc', // audited per method, on the node that runs it
+  'POST /p2p/v1/channel', // always refused
   'PUT /api/artifacts/{digest}', // parts of an upload started by POST
   'PUT /services/{name}/exec/{run}', // input for a command started by POST
   'POST /api/deployments/{service}/plan',

@@ -1,3 +1,5 @@
+import { RpcError } from '../../base/errors.ts'
+import { OLD_NODE_REMEDY, oldNodeCause } from '../../base/version-floor.ts'
 import { CLUSTER_NODES, LEADER_HEALTH, NODE_STATUS } from './schemas.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -38,6 +40,20 @@ export function registerClusterRoutes(app: App, needs: RouteNeeds): void {
       void reply.header(INDEX_HEADER, feed.index)
       return clusterNodes({ ...needs, ...sourcesFor(needs, rights) }, clock.wallMs())
     },
+  })
+
+  void app.register(async (plugin: App) => {
+    // The body of this request never ends.
+    plugin.addContentTypeParser('*', (_request, _payload, done) => done(null))
+    routesOf(plugin, 'cluster')('POST /p2p/v1/channel', {
+      operationId: 'openChannel',
+      summary: 'Tell a node that speaks only the first channel protocol how to upgrade, with status 426',
+      response: {},
+      handler: async ({ caller }) => {
+        const cause = oldNodeCause(caller.kind === 'node' ? caller.nodeId : '', '3.0')
+        throw new RpcError('P2P_HTTP_UPGRADE_REQUIRED', `${cause}. ${OLD_NODE_REMEDY}`)
+      },
+    })
   })
 
   route('GET /api/status', {

@@ -5,6 +5,7 @@ import { COUNT, DIGEST, PROJECT_NAME, SERVICE_NAME } from '../../deploy/contract
 import { WANTED_HOST } from '../../deploy/contract/project-schemas.ts'
 import { SERVICE_COMMAND } from '../../deploy/contract/service-command.ts'
 import { WATCH_QUERY } from '../server/watch-query.ts'
+import { SECRET_MODES } from '../../deploy/contract/secrets.ts'
 import { RECOVERY_CHOICES } from '../../deploy/contract/recovery-choice.ts'
 import { DUMP_OPTIONS } from '../../databases/contract/database-schemas.ts'
 
@@ -115,6 +116,10 @@ export const CONFIRM_RECOVERY_BODY = z.strictObject({
 
 export const SET_SECRET_BODY = z.strictObject({
   value: z.string().min(1).register(SCHEMA_DOCS, { description: 'At most 64 KiB of UTF-8' }),
+  mode: z.enum(SECRET_MODES).optional().register(SCHEMA_DOCS, {
+    description:
+      '`rollout` (default) updates the services that use the secret. `store` leaves that to their next deploy. `compare` changes nothing and only reports `is_unchanged`',
+  }),
 })
 
 export const SET_SECRETS_BODY = z.strictObject({

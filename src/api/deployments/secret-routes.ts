@@ -37,9 +37,9 @@ export function registerSecretRoutes(app: App, needs: RouteNeeds): void {
     params: PARAMS,
     body: SET_SECRET_BODY,
     response: { 200: SECRET },
-    handler: async ({ params: { name }, body: { value }, caller, rights }) => {
+    handler: async ({ params: { name }, body: { value, mode }, caller, rights }) => {
       requireSettable(needs, rights, secrets().list([name]), [name])
-      return toSnakeCase(await secrets().set(name, value, principalLabel(caller)))
+      return toSnakeCase(await secrets().set(name, value, principalLabel(caller), mode))
     },
   })
 

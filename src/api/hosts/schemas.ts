@@ -18,6 +18,7 @@ export const GATEWAY = z
       .register(SCHEMA_DOCS, { description: 'Addresses whose connections must start with a PROXY protocol header' }),
     state: z.enum(GATEWAY_STATES).optional(),
     problem: z.string().optional().register(SCHEMA_DOCS, { description: 'Why the gateway is not accepting requests' }),
+    warning: z.string().optional().register(SCHEMA_DOCS, { description: 'Set only by a leader of 3.20' }),
     withdrawal: z
       .string()
       .optional()

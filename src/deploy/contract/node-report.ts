@@ -132,6 +132,8 @@ const ASSIGNMENT = z.object({
   callers: optional(CALLERS),
   /** The methods with `on` that its running instances have. */
   eventMethods: optional(z.array(z.object({ pattern: z.string().max(128), method: z.string().max(128) })).max(512)),
+  /** Sent only by nodes of 3.20, and not read. */
+  productionCalls: optional(z.array(z.string().max(128)).max(64)),
 })
 
 const LEASE = z.object({

@@ -182,6 +182,7 @@ export const PROJECT_PLAN = z
         .optional(),
       'The backup schedules that change, by data directory. Without `settings`, the schedule ends',
     ),
+    is_skipped: describe(z.boolean().optional(), 'Never set. The API of 3.20 lists it'),
     restored: describe(
       z.array(z.string()).optional(),
       'Only for a rollback: a sentence for each replaced secret value, withdrawn secret and withdrawn access that would come back',

@@ -9,6 +9,10 @@ export interface SecretValue {
   value: string
 }
 
+/** `rollout` updates the services that use the secret. `store` leaves that to their next deploy. `compare` changes nothing. */
+export const SECRET_MODES = ['rollout', 'store', 'compare'] as const
+export type SecretMode = (typeof SECRET_MODES)[number]
+
 /** Secrets for services; coordinators only. Users can set a value but never read it. */
 export interface Secrets {
   /** Lists the secrets by name. */
@@ -19,7 +23,7 @@ export interface Secrets {
    * @param value at most 64 KiB of UTF-8
    * @throws {DeployError} P2P_DEPLOY_INVALID
    */
-  set(name: string, value: string, by: string): Promise<SecretFacts>
+  set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts>
   /** Like `set`, but stores all of the values or none, and rolls them out together. */
   setAll(values: readonly SecretValue[], by: string): Promise<SecretFacts[]>
   /** Masks the stored values, current and earlier, of the secrets that a service uses. */

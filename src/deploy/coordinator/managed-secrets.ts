@@ -1,7 +1,7 @@
 import { DeployError } from '../../base/errors.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
-import type { SecretFacts, Secrets, SecretValue } from '../contract/secrets.ts'
+import type { SecretFacts, SecretMode, Secrets, SecretValue } from '../contract/secrets.ts'
 import { loginProblem } from './database-logins.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
@@ -35,12 +35,12 @@ export class ManagedSecrets implements Secrets {
     return stored.map((facts) => ({ ...facts, usedBy: orchestrator.usersOf(facts.name) }))
   }
 
-  async set(name: string, value: string, by: string): Promise<SecretFacts> {
-    return (await this.setAll([{ name, value }], by))[0] as SecretFacts
+  async set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts> {
+    return (await this.setAll([{ name, value }], by, mode))[0] as SecretFacts
   }
 
-  async setAll(values: readonly SecretValue[], by: string): Promise<SecretFacts[]> {
-    const { store, reconciler, renew } = this.#needs
+  async setAll(values: readonly SecretValue[], by: string, mode: SecretMode = 'rollout'): Promise<SecretFacts[]> {
+    const { store, orchestrator, reconciler, renew } = this.#needs
     const results = await reconciler.inTurn(async () => {
       for (const value of values) {
         this.#requireNoLogin(value)
@@ -50,16 +50,21 @@ export class ManagedSecrets implements Secrets {
       const changes = values.map(({ name, value }) => ({
         name,
         ...(store.isLatest(name, value) && { isUnchanged: true as const }),
-        ...(store.version(name) === undefined && { isNew: true as const }),
+        ...(store.version(name) === undefined && mode !== 'compare' && { isNew: true as const }),
         ...this.#warningsOf({ name, value }),
       }))
-      await store.setAll(values, by)
-      return changes.map((change) => ({ ...(this.list([change.name])[0] as SecretFacts), ...change }))
+      if (mode !== 'compare') await store.setAll(values, by)
+      return changes.map((change) => ({
+        ...(store.factsOf(change.name) ?? { version: 0, updatedAtMs: 0, by }),
+        usedBy: orchestrator.usersOf(change.name),
+        ...change,
+      }))
     })
-    await renew(
-      values.map(({ name }) => name),
-      by,
-    )
+    if (mode === 'rollout')
+      await renew(
+        values.map(({ name }) => name),
+        by,
+      )
     return results
   }
 

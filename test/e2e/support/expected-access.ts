@@ -585,6 +585,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ['upgrade nodes', ADMINS, ['upgrades/plan', 'upgrades/begin']],
 
   ['queue a task', ['service'], ['system/keep_call']],
+  ['open a channel', ['worker'], ['POST /p2p/v1/channel']],
   ["report a node's own logs and metrics", ['worker'], ['log_collector/add_logs', 'metrics_dashboard/report_metrics']],
   [
     "act as one of a node's own components",

@@ -1,6 +1,6 @@
 /*
  * The promise that programs keep working (docs/internals/compatibility.md). The same code derives the public interface from the installed
- * previous release and from the installed current one. Nothing may be newly required, and only what `REMOVED` lists may be gone.
+ * previous release and from the installed current one. Only what `REMOVED` lists may be gone or newly required.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
@@ -35,8 +35,20 @@ const COUNTS_MIN: Record<Kind, number> = {
   'error code': 130,
 }
 
-/** What may be gone, each with the reason. Empty this list when the floor rises. */
-const REMOVED: Record<string, string> = {}
+const ONLY_OLD_NODES = 'Only nodes call it, and 3.20 does so only for nodes below the floor'
+const ALWAYS_SENT = 'Only nodes call it, and 3.20 always sends that field'
+
+/** What may be gone or newly required, each with the reason. Empty this list when the floor rises. */
+const REMOVED: Record<string, string> = {
+  'method is gone: deploy_agent/read_data': ONLY_OLD_NODES,
+  'route field is gone: POST /rpc application/json body.method = "deploy_agent/read_data"': ONLY_OLD_NODES,
+  'method field is gone: deploy_agent/run_backup_task params.task.action = "restore"': ONLY_OLD_NODES,
+  'route field is gone: POST /rpc application/json body.params.task.action = "restore"': ONLY_OLD_NODES,
+  'method field is newly required: metrics_dashboard/report_metrics params.gateway.slow_routes.*[].since_slow_ms':
+    ALWAYS_SENT,
+  'route field is newly required: POST /rpc application/json body.params.gateway.slow_routes.*[].since_slow_ms':
+    ALWAYS_SENT,
+}
 
 async function factsOf(t: Cleanup, command: string): Promise<Facts> {
   const facts = new Facts()

@@ -80,6 +80,7 @@ test('audits every restricted route that changes something', () => {
     'POST /api/projects/{project}/database-form',
     'POST /api/projects/{project}/plan',
     'POST /api/projects/{project}/update/plan',
+    'POST /p2p/v1/channel',
     'POST /rpc',
     'PUT /api/artifacts/{digest}',
     'PUT /services/{name}/exec/{run}',

@@ -115,6 +115,11 @@ const PROJECT = { services: [{ service: 'shop-web', request: { artifact: DIGEST 
 /** A valid request for each route, and its expected status. The type ensures that no route is missing. */
 const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: RequestInit; status?: number }> = {
   'GET /health': () => ({ path: '/health' }),
+  'POST /p2p/v1/channel': () => ({
+    path: '/p2p/v1/channel',
+    init: { method: 'POST', headers: { 'content-type': 'application/octet-stream' }, body: 'frames' },
+    status: 426,
+  }),
   'GET /health/leader': () => ({ path: '/health/leader', status: 503 }),
   'GET /cluster/nodes': () => ({ path: '/cluster/nodes' }),
   'GET /services': () => ({ path: '/services' }),

@@ -75,7 +75,7 @@ test('a service that already has such a secret keeps it with a warning, and cann
   shop.cluster.configuredSecrets.set(SECRET, 'the OpenID Connect client secret')
   assert.match(await plan(withSecret), /client secret, and shop-web can read it/)
   assert.equal(await deploy({ request: { ...withSecret.request, env: { A: '1' } } }), 'succeeded')
-  const { warnings } = await shop.leader.secrets.set(SECRET, 'new', 'ada')
+  const { warnings } = await shop.leader.secrets.set(SECRET, 'new', 'ada', 'compare')
   assert.match(warnings?.join() ?? '', /also given to shop-web/)
   assert.equal(await deploy({ request: { env: { A: '2' } } }), 'succeeded')
   await assert.rejects(deploy(withSecret), /only the cluster may read/)

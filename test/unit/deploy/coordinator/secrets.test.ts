@@ -255,7 +255,7 @@ test('reports a secret that would break a URL, without its value', async () => {
   await cluster.orchestrator.deploy(request, ADA)
   const cases = { '+': ['QUERY'], '#': ['BROKEN', 'QUERY'], '%z': ['BROKEN', 'QUERY'], '%2F': [], '-_=': [] }
   for (const [end, broken] of Object.entries(cases))
-    assert.deepEqual(variablesIn((await secrets().set('password', CANARY + end, ADA)).warnings), broken, end)
+    assert.deepEqual(variablesIn((await secrets().set('password', CANARY + end, ADA, 'store')).warnings), broken, end)
 })
 
 test("a DNS zone's credential reaches no service, push or backup, and cannot be deleted", async () => {

@@ -38,7 +38,7 @@ export class MemberFeed {
   readonly #listeners = new Listeners()
   readonly #stop = new AbortController()
   /** Aborted by `stop`, to release anything that is waiting for a change. */
-  readonly stopped = this.#stop.signal
+  readonly stopped: AbortSignal = this.#stop.signal
   /** Retained changes, numbered consecutively up to `index`. */
   readonly #changes: MemberChange[] = []
   readonly #unsubscribe: (() => void)[] = []

@@ -17,7 +17,7 @@ export function callAgent(
   method: string,
   params: object,
   timeoutMs: number,
-  signal = new AbortController().signal,
+  signal: AbortSignal = new AbortController().signal,
 ): Promise<unknown> {
   const context = contextOfNode(needs, needs.identity, 'orchestrator', timeoutMs, signal)
   return needs.calls.call(`deploy_agent/${method}`, params, context, nodeId)

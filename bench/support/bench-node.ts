@@ -41,7 +41,6 @@ export function createBenchApi({ transport, membership, manager }: BenchNode) {
       authenticator,
       membership,
       services: manager,
-      nodeControl: { control: async () => {} },
       nodeFacts: () => ({}),
     },
     { assetsDirectory: '' },

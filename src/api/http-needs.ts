@@ -2,7 +2,6 @@ import type { z } from 'zod'
 import type { Registry } from 'prom-client'
 import type { BucketRepairs } from '../buckets/contract/bucket-repairs.ts'
 import type { Databases } from '../databases/contract/database.ts'
-import type { NodeControl } from '../deploy/index.ts'
 import type { Acme, AcmeAdmin, AcmeCall, AcmeResult } from '../pki/contract/acme.ts'
 import type { AuditReader, AuditTrail } from '../base/logging/audit.ts'
 import type { CaRotationAdmin, Enrolment, TrustAdmin } from '../pki/contract/enrolment.ts'
@@ -125,7 +124,6 @@ export interface HttpApiNeeds {
   machines?: () => readonly MachineReading[]
   /** External request statistics. Returns undefined while the node is not a gateway. */
   traffic?: () => GatewayTraffic | undefined
-  nodeControl: NodeControl
   connectToPort?: PortConnector
   /** Runtime state of this node's services. */
   serviceHost?: Pick<ServiceHost, 'states'>

@@ -8,7 +8,6 @@ import type { Member, ServiceAccountRecord } from '../base/cluster/member.ts'
 import { withDeadline } from '../base/time.ts'
 import type { NodeConfig } from '../config/index.ts'
 import { contextOfNode } from '../service/index.ts'
-import { createNodeControl } from '../deploy/index.ts'
 import type { Gossip } from '../network/index.ts'
 import { rootFingerprint } from '../pki/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random, whileLoading } from '../platform/index.ts'
@@ -207,7 +206,6 @@ function apiNeeds(
     ),
     membership: gossip,
     services,
-    nodeControl: createNodeControl({ calls: services }),
     serviceHost: services.host,
     machines: metrics.machines,
     traffic: node.gatewayParts.traffic,

@@ -1,5 +1,4 @@
 import { didYouMean } from '../../base/text/did-you-mean.ts'
-import type { ControlRequest } from '../../deploy/index.ts'
 import { CONTROLLED_SERVICE, DRAINED_NODE, DRAINING_NODE } from './schemas.ts'
 import type { FastifyRequest } from 'fastify'
 import { z } from 'zod'
@@ -29,12 +28,17 @@ export function registerControlRoutes(app: App, needs: RouteNeeds): void {
   registerDraining(app, needs)
 }
 
-function registerServiceControl(app: App, { clock, membership, nodeControl }: RouteNeeds): void {
+function registerServiceControl(app: App, { clock, membership, services }: RouteNeeds): void {
   const route = routesOf(app, 'services')
 
-  async function control(request: FastifyRequest, nodeId: string, service: string, action: ControlRequest['action']) {
+  async function control(
+    request: FastifyRequest,
+    nodeId: string,
+    service: string,
+    action: 'start' | 'stop' | 'restart',
+  ) {
     const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + CONTROL_MS_MAX }
-    await nodeControl.control({ nodeId, service, action }, context)
+    await services.call('deploy_agent/control_service', { service_name: service, action }, context, nodeId)
     return { success: true as const, worker_id: nodeId, service_name: service, action }
   }
 

@@ -28,7 +28,6 @@ import {
   SERVICE_COMMAND,
   type ServiceCommand,
 } from '../contract/service-command.ts'
-import { CONTROL_TIMEOUT_MS } from '../node-control.ts'
 import type { DataMoves } from './data-moves.ts'
 import type { CurrentPlan } from './current-plan.ts'
 import type { NodeUnusedData } from './node-unused-data.ts'
@@ -44,6 +43,8 @@ import type { RunningCommands } from './running-command.ts'
 const COMMANDS_MAX = 8
 /** Idle timeout of a command's stream. While the command prints nothing, the node sends a heartbeat every few seconds. */
 const COMMAND_IDLE_MS_MAX = 60_000
+/** Maximum time that a user waits for a service to start or stop. The service's own timeouts may be longer. */
+const CONTROL_TIMEOUT_MS = 60_000
 
 export type ControlAction = 'start' | 'stop' | 'restart'
 

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
 import { test } from 'node:test'
-import type { NodeControl } from '../../../../src/deploy/index.ts'
 import { DeployError } from '../../../../src/base/errors.ts'
 import {
   DEPLOYMENT,
@@ -447,10 +446,15 @@ test('secrets can be set but never read', async () => {
 
 test('controls a service on the named node on behalf of the caller', async () => {
   const done: unknown[] = []
-  const nodeControl: NodeControl = {
-    control: async (request, { caller, deadlineMs }) => void done.push([request, caller, deadlineMs]),
-  }
-  await using node = await startStubNode({ nodeControl })
+  await using node = await startStubNode({
+    services: {
+      async call(method, params, { caller, deadlineMs }, nodeId) {
+        assert.equal(method, 'deploy_agent/control_service')
+        const { service_name: service, action } = params as Record<string, string>
+        done.push([{ nodeId, service, action }, caller, deadlineMs])
+      },
+    },
+  })
   const token = await node.tokenFor('operator')
   const ask = (worker_id: string) =>
     node.ask('/api/dashboard/control-service', {

@@ -233,7 +233,6 @@ export async function startStubNode(
       transport,
       authenticator,
       membership: membershipOf([member('coordinator-1', 'coordinator'), member('worker-1', 'worker', 'suspect')]),
-      nodeControl: { control: async () => {} },
       nodeFacts: () => ({}),
       tokenIssuer: issuer,
       people,

@@ -183,6 +183,7 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
         writes: needs.writes,
         portGuard: needs.portGuard,
         shim: needs.shim,
+        projects: needs.projects,
         isBuiltin: (name) => this.#builtins.has(name),
         onChange: () => this.#changed(),
       },

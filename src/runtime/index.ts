@@ -23,7 +23,7 @@ export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
 export type { ListenerOptions, UseAddress, UseListeners } from './drivers/use-addresses.ts'
 export { createTlsAcceptor, type TlsAcceptor, type TlsIdentity } from './processes/accept-tls.ts'
 export { connectionAdvice } from './processes/app-advice.ts'
-export type { TrialResult } from './containers/engine-firewall.ts'
+export type { EngineProbe } from './containers/engine-firewall.ts'
 export {
   APPARMOR_REMEDY,
   launcherOwner,

@@ -48,7 +48,7 @@ step() {
   export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
   cd /
   # The checks write nothing, not even the lock file.
-  case $1 in inspect | listen | probe | run_trials | list_directory | read_file) ;; *) : >>"$lock" ;; esac
+  case $1 in inspect | listen | probe | run_probes | list_directory | read_file) ;; *) : >>"$lock" ;; esac
   if [ -e "$lock" ]; then
     exec 9<"$lock"
     flock -n 9 || { say 'Waiting for an earlier p2p setup to finish' && flock -w 600 9; } ||
@@ -301,7 +301,7 @@ start() {
 }
 
 # Tries a sandbox, an overlay and a container as the node. A failure is a finding, and does not stop setup.
-run_trials() {
+run_probes() {
   fact findings "$("$p2p" doctor --trials --config "$config" --output json 2>/dev/null 9>&- || :)"
 }
 

@@ -7,7 +7,7 @@ import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import type { NodeConfig } from '../../config/index.ts'
 import { installationId } from '../../data/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../../platform/index.ts'
-import { ContainerEngine, EngineClient, installationFileOf, type TrialResult } from '../../runtime/index.ts'
+import { ContainerEngine, EngineClient, installationFileOf, type EngineProbe } from '../../runtime/index.ts'
 import type { ComponentStack } from '../lifecycle.ts'
 import type { NodeOptions } from '../options.ts'
 
@@ -55,7 +55,7 @@ export async function imageBytesOf({ client, stateDirectory }: ContainerEngine):
 }
 
 /** Runs the test container, as an installation of its own, so that it touches nothing of a running node. @throws {RpcError} */
-export async function probeContainer(socketPath: string): Promise<TrialResult> {
+export async function probeContainer(socketPath: string): Promise<EngineProbe> {
   const stateDirectory = await mkdtemp(join(tmpdir(), 'p2p-doctor-'))
   const installation = toHex(random.bytes(8))
   const engine = new ContainerEngine({ clock, random, log: silentLogger }, { socketPath, stateDirectory, installation })

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { ContainerTrial } from '../../base/services/container-trial.ts'
+import type { ContainerProbe } from '../../base/services/container-probe.ts'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
 import { roundTo } from '../../base/text/rounded.ts'
@@ -31,7 +31,7 @@ export interface SystemServiceNeeds {
   /** Starts renewing the node's certificate. */
   renewCertificate: () => void
   /** Set if the node has a container engine. */
-  checkFirewall?: (() => Promise<ContainerTrial>) | undefined
+  checkFirewall?: (() => Promise<ContainerProbe>) | undefined
   /** Coordinator only: returns the IDs of revoked access tokens and sessions, most recently revoked first. */
   revokedTokens?: () => readonly string[]
   /** Coordinator only: returns the service accounts that its gossip record does not list. */

@@ -20,7 +20,7 @@ import {
 import type { Finding } from '../../telemetry/contract/problem.ts'
 import type { BackupStatus, ScheduledBackups } from '../backup/scheduled-backups.ts'
 import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
-import type { ContainerTrial } from '../../base/services/container-trial.ts'
+import type { ContainerProbe } from '../../base/services/container-probe.ts'
 import type { LimitUse } from '../../base/cluster/limit-use.ts'
 import { projectAudience } from '../../access/coordinator/index.ts'
 import { dashboardOrigin } from '../../gateway/index.ts'
@@ -138,7 +138,7 @@ export function createTimeline(
         async checkFirewall(nodeId) {
           const { signal } = new AbortController()
           const context = contextOfNode({ clock, random }, identity, 'system', FIREWALL_TIMEOUT_MS, signal)
-          return (await calls.call('system/check_firewall', {}, context, nodeId)) as ContainerTrial
+          return (await calls.call('system/check_firewall', {}, context, nodeId)) as ContainerProbe
         },
       }),
       alerts,

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { DOCKER_BRIDGES, type FirewallBlock, USE_PORTS } from '../../base/services/container-ports.ts'
-import type { SignalTrial } from '../../base/services/container-trial.ts'
+import type { SignalProbe } from '../../base/services/container-probe.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { Listeners } from '../../base/async/listeners.ts'
 import { type Clock, MINUTE_MS, type Timer } from '../../base/time.ts'
@@ -12,7 +12,7 @@ import { listenOnFirstFree } from '../processes/listen-on-first-free.ts'
 import { EngineError } from './engine-client.ts'
 import type { EngineNetworks } from './engine-networks.ts'
 import { type NodeContainerNeeds, runNodeContainer } from './node-container.ts'
-import { judgeSignals, SIGNAL_CAPABILITIES, SIGNAL_FUNCTION, type SignalOutcome } from './signal-trial.ts'
+import { judgeSignals, SIGNAL_CAPABILITIES, SIGNAL_FUNCTION, type SignalOutcome } from './signal-probe.ts'
 
 /** A container's start repeats a check that is older than this. */
 const FRESH_MS = 10 * MINUTE_MS
@@ -39,9 +39,9 @@ interface ProgramOutput {
   signals: SignalOutcome
 }
 
-export interface TrialResult {
+export interface EngineProbe {
   block: FirewallBlock | undefined
-  signals: SignalTrial
+  signals: SignalProbe
 }
 
 interface FirewallEngine extends NodeContainerNeeds {
@@ -64,8 +64,8 @@ export class EngineFirewall {
   readonly #clock: Clock
   readonly #engine: FirewallEngine
   readonly #changes = new Listeners()
-  #last: TrialResult | undefined
-  #running: Promise<TrialResult> | undefined
+  #last: EngineProbe | undefined
+  #running: Promise<EngineProbe> | undefined
   /** Removing the container and its network takes as long as creating them, so the answer does not wait for that. */
   #cleaned = Promise.resolve()
   #startedMs = -Infinity
@@ -86,13 +86,13 @@ export class EngineFirewall {
   }
 
   /** Checks now, or joins the check that is running. @throws {EngineError} if the answer is unknown */
-  check(): Promise<TrialResult> {
+  check(): Promise<EngineProbe> {
     this.#running ??= this.#update()
     return this.#running
   }
 
   /** Like {@link check}, but trusts a recent success. Never rejects. */
-  async checkIfDue(): Promise<TrialResult | undefined> {
+  async checkIfDue(): Promise<EngineProbe | undefined> {
     const hasFailed = this.block !== undefined || this.#last?.signals.state === 'denied'
     const isDue = this.#running !== undefined || hasFailed || this.#clock.nowMs() - this.#startedMs > FRESH_MS
     return isDue ? this.check().catch(() => this.#last) : this.#last
@@ -104,7 +104,7 @@ export class EngineFirewall {
     this.#recheck?.cancel()
   }
 
-  async #update(): Promise<TrialResult> {
+  async #update(): Promise<EngineProbe> {
     this.#recheck?.cancel()
     this.#startedMs = this.#clock.nowMs()
     const before = this.block
@@ -123,7 +123,7 @@ export class EngineFirewall {
     }
   }
 
-  async #runContainer(cleanup: AsyncDisposableStack): Promise<TrialResult> {
+  async #runContainer(cleanup: AsyncDisposableStack): Promise<EngineProbe> {
     const engine = this.#engine
     const { isPodman } = await engine.client.version()
     const name = await engine.reserve('firewall-check')

@@ -7,7 +7,7 @@ import { NAME_LABEL } from '../containers/container-engine.ts'
 import { guardContainers } from '../containers/container-guard.ts'
 import type { MountNeeds } from '../containers/container-mounts.ts'
 import { EngineError, ignoreStatuses } from '../containers/engine-client.ts'
-import { type TrialResult, usesThroughBridge } from '../containers/engine-firewall.ts'
+import { type EngineProbe, usesThroughBridge } from '../containers/engine-firewall.ts'
 import { restrictsUserNamespaces } from '../processes/apparmor.ts'
 import { finishFirstStart, prepareFirstStart } from '../containers/first-start.ts'
 import type { ServiceSpec } from '../service-spec.ts'
@@ -324,11 +324,11 @@ class ContainerRun implements InstanceRun, RunContainer {
     this.#facts = await container.start()
     // Ubuntu may deny signals in any container. A failed deploy shows this log.
     if (usesThroughBridge(spec) || restrictsUserNamespaces())
-      void engine.firewall.checkIfDue().then((trial) => trial && this.#logTrial(trial, spec))
+      void engine.firewall.checkIfDue().then((probe) => probe && this.#logProbe(probe, spec))
     return container
   }
 
-  #logTrial({ block, signals }: TrialResult, spec: ServiceSpec): void {
+  #logProbe({ block, signals }: EngineProbe, spec: ServiceSpec): void {
     if (block && usesThroughBridge(spec)) this.log.write('ERROR', `On this node, ${firewallBlockText(block)}`, {})
     if (signals.state === 'denied')
       this.log.write('ERROR', `On this node, ${signals.reason}. To fix that, ${signals.remedy}`, {})

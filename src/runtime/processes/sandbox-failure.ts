@@ -14,9 +14,9 @@ export interface SandboxFailure {
   remedy: string
 }
 
-/** @param trial `output` is what bubblewrap printed when it failed, or undefined if it is not installed */
-export function explainSandboxFailure(trial: { output: string | undefined; isBlocked: boolean }): SandboxFailure {
-  const { output, isBlocked } = trial
+/** @param probe `output` is what bubblewrap printed when it failed, or undefined if it is not installed */
+export function explainSandboxFailure(probe: { output: string | undefined; isBlocked: boolean }): SandboxFailure {
+  const { output, isBlocked } = probe
   if (output === undefined) {
     const remedy = isBlocked ? `install bubblewrap, and ${APPARMOR_REMEDY}` : 'install bubblewrap'
     return { isInstalled: false, reason: 'bubblewrap is not installed', remedy }

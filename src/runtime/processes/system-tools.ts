@@ -63,7 +63,7 @@ export function systemTools(): Promise<SystemTools> {
 }
 
 /** Arguments for a minimal test sandbox that uses the same features as a service's sandbox. */
-const TRIAL = ['--ro-bind', '/', '/', '--proc', '/proc', '--unshare-pid', 'true']
+const PROBE_ARGUMENTS = ['--ro-bind', '/', '/', '--proc', '/proc', '--unshare-pid', 'true']
 
 async function findTools(): Promise<SystemTools> {
   const hasNetPermission = process.allowedNodeEnvironmentFlags.has('--allow-net')
@@ -106,7 +106,7 @@ async function findTools(): Promise<SystemTools> {
 async function trySandbox(prefix: readonly string[], isBlocked: boolean): Promise<SandboxFailure | undefined> {
   const bwrap = findCommand('bwrap', '/')
   if (bwrap === undefined) return explainSandboxFailure({ output: undefined, isBlocked })
-  const [command = '', ...args] = [...prefix, bwrap, ...TRIAL]
+  const [command = '', ...args] = [...prefix, bwrap, ...PROBE_ARGUMENTS]
   const { error, stderr } = await tryChild(command, args)
   return error ? explainSandboxFailure({ output: stderr, isBlocked }) : undefined
 }
@@ -114,13 +114,13 @@ async function trySandbox(prefix: readonly string[], isBlocked: boolean): Promis
 /**
  * Finds an `unshare` command that works on this machine. Only root may create a namespace directly. Other users need a user namespace, which
  * the machine may forbid.
- * @param trial a command that must succeed in the namespace
+ * @param check a command that must succeed in the namespace
  * @param ofUser extra options for a user namespace
  * @returns a command prefix that ends with `--`
  */
 export async function findUnshare(
   kind: readonly string[],
-  trial: readonly string[],
+  check: readonly string[],
   ofUser: readonly string[] = [],
 ): Promise<readonly string[] | undefined> {
   const unshare = findCommand('unshare', '/')
@@ -129,7 +129,7 @@ export async function findUnshare(
   const direct = [unshare, ...kind, '--']
   const asUser = [...userNamespaceLauncher(), unshare, '--map-current-user', ...ofUser, ...kind, '--']
   for (const prefix of [direct, asUser]) {
-    const [command = '', ...args] = [...prefix, ...trial]
+    const [command = '', ...args] = [...prefix, ...check]
     if (await succeeds(command, args)) return prefix
   }
   return undefined

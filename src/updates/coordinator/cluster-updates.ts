@@ -19,7 +19,7 @@ import { compareNode, machineItems } from './node-releases.ts'
 import { replaceImages, type ReplaceNeeds } from './replace-images.ts'
 import { type CheckNeeds, type Dated, UpdateChecks, type WantedImage } from './update-checks.ts'
 
-/** A new leader has more urgent work, and a cluster for a test or a trial never gets this old. */
+/** A new leader has more urgent work, and a cluster for a test or a demo never gets this old. */
 const FIRST_CHECK_AFTER_MS = 6 * HOUR_MS
 const REVIEW_EVERY_MS = 10 * MINUTE_MS
 /** What a program's command contains if it uses a runtime without naming it. */

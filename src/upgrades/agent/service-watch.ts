@@ -45,7 +45,7 @@ export class ServiceWatch {
     this.#needs = needs
   }
 
-  /** @param unconfirmed the upgrade whose release is on trial, if any */
+  /** @param unconfirmed the upgrade whose release is being watched, if any */
   async load(unconfirmed: string | undefined): Promise<void> {
     this.#record = await getJson<WatchRecord>(this.#needs.store, WATCH_KEY)
     if (unconfirmed !== undefined && this.#record?.upgrade !== unconfirmed) await this.#save({ upgrade: unconfirmed })

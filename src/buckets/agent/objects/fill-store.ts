@@ -85,13 +85,13 @@ async function storeAll(client: ObjectClient, objects: AsyncIterable<BucketObjec
 async function storeOne(client: ObjectClient, object: BucketObject, store: FilledStore): Promise<boolean> {
   // A stream can be sent only once, so an empty object goes ahead to find out what the server takes.
   const isStream = !Array.isArray(object.content)
-  const trial = isStream ? { ...object, sizeBytes: 0, parts: undefined, content: [] } : object
+  const probe = isStream ? { ...object, sizeBytes: 0, parts: undefined, content: [] } : object
   let { headers } = object
 
-  const problem = await refusalOf(client.put(trial))
+  const problem = await refusalOf(client.put(probe))
   if (problem !== undefined) {
     headers = {}
-    const reason = await refusalOf(client.put({ ...trial, headers }))
+    const reason = await refusalOf(client.put({ ...probe, headers }))
     if (reason !== undefined) {
       store.refused.add(object.key, reason)
       if (store.refused.count > REFUSED_MAX) throw new Error(`Over ${REFUSED_MAX} objects were refused: ${reason}`)

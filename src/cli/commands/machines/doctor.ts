@@ -17,8 +17,8 @@ import { checkRedis } from '../../../machines/client/doctor/redis-check.ts'
 import { checkSandboxes } from '../../../machines/client/doctor/sandbox-check.ts'
 import { checkService, checkServiceUser } from '../../../machines/client/doctor/service-checks.ts'
 import { checkStart } from '../../../machines/client/doctor/start-checks.ts'
-import { runTrials } from '../../../machines/client/doctor/trial-checks.ts'
-import { runTrialsAsNode, type TrialTarget } from '../../../machines/client/doctor/trials-as-node.ts'
+import { runProbes } from '../../../machines/client/doctor/probe-checks.ts'
+import { runProbesAsNode, type ProbeTarget } from '../../../machines/client/doctor/probes-as-node.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { installedService } from '../../../machines/client/system-service/machine-manager.ts'
 import { type ActionWrapper, type FlagsOf, withOutput } from '../../../client/options.ts'
@@ -41,18 +41,18 @@ const doctorCommand = (command: Command) =>
 async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Promise<number> {
   if (flags.trialsHere) {
     const config = flags.config === undefined ? undefined : loadNode(cli, flags.config).config
-    return showFindings(cli, flags, await runTrials(cli.platform, config))
+    return showFindings(cli, flags, await runProbes(cli.platform, config))
   }
 
   const service = installedService(cli)
   // The Debian package installs a unit that stays inactive until it is configured.
   const isInUse = service && (service.state.isEnabled || service.state.state !== 'inactive')
   const file = flags.config ?? (isInUse ? service.state.configurationFile : undefined)
-  const target = trialTarget(cli, file, isInUse && service.manager.name === 'systemd' ? service.state : undefined)
+  const target = probeTarget(cli, file, isInUse && service.manager.name === 'systemd' ? service.state : undefined)
   if (flags.trials) {
-    // Without a valid config file, most trials would silently be left out.
+    // Without a valid config file, most probes would silently be left out.
     if (file !== undefined) loadNode(cli, file)
-    return showFindings(cli, flags, await runTrialsAsNode(cli, target))
+    return showFindings(cli, flags, await runProbesAsNode(cli, target))
   }
 
   const findings = [
@@ -60,7 +60,7 @@ async function doctor(cli: CliContext, flags: FlagsOf<typeof doctorCommand>): Pr
     checkEnvironment(cli.environment, ENVIRONMENT_VARIABLES),
     ...(service ? [checkService(service.manager, service.state)] : []),
     ...(file === undefined ? [] : await checkConfiguration(cli, file, service?.state)),
-    ...(await runTrialsAsNode(cli, target)),
+    ...(await runProbesAsNode(cli, target)),
     ...(cli.platform === 'linux' && isInUse ? [await checkSecurityUpdates()] : []),
     ...(await checkCompose(cli)),
     ...(await checkLogin(cli)),
@@ -86,7 +86,7 @@ function loadNode({ environment, workingDirectory }: CliContext, file: string): 
 }
 
 /** The service counts only if it runs the node in question. */
-function trialTarget(cli: CliContext, file: string | undefined, service: SystemServiceState | undefined): TrialTarget {
+function probeTarget(cli: CliContext, file: string | undefined, service: SystemServiceState | undefined): ProbeTarget {
   if (file === undefined) return { node: undefined, service }
 
   try {
@@ -100,7 +100,7 @@ function trialTarget(cli: CliContext, file: string | undefined, service: SystemS
   }
 }
 
-async function nodejsOfNode({ node }: TrialTarget): Promise<string | undefined> {
+async function nodejsOfNode({ node }: ProbeTarget): Promise<string | undefined> {
   if (!node) return undefined
 
   const { runningNodejs } = await import('../../../node/index.ts')

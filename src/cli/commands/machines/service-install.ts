@@ -173,12 +173,12 @@ async function installAndStart(
 
   const putBack = before?.isRunning ? stopForChange(cli, manager, before) : undefined
 
-  // Skip the trial start if the node was already running with this configuration.
-  const needsTrialStart = changes.needsJoin || !isRunningWith(before, configFile)
+  // Skip the first start if the node was already running with this configuration.
+  const needsFirstStart = changes.needsJoin || !isRunningWith(before, configFile)
   let awaitsApproval = false
   try {
     const user = handOver(plan)
-    if (needsTrialStart) awaitsApproval = (await firstStart(cli, { ...plan, user })) === 'pending'
+    if (needsFirstStart) awaitsApproval = (await firstStart(cli, { ...plan, user })) === 'pending'
     writeServiceFiles(cli, installation, changes, user)
     manager.start()
   } catch (error) {

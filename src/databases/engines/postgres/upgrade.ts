@@ -27,12 +27,12 @@ export const POSTGRES_UPGRADE: MajorUpgrade = {
       PGPORT: await outputOf(old, { ...step, line: `${CONNECTION}printf %s "$PGPORT"` }),
     }
     // The server may refuse connections over TCP, or be the newer of the two.
-    const trial = outputOf(tools, {
+    const check = outputOf(tools, {
       ...step,
       env,
       line: `${account}pg_dumpall --no-password --globals-only >/dev/null`,
     })
-    const refusal = await trial.then(() => undefined, messageOf)
+    const refusal = await check.then(() => undefined, messageOf)
     await (refusal === undefined
       ? tools({ ...step, env, line: account + DUMP_ALL })
       : old({ ...step, line: CONNECTION + DUMP_ALL }))

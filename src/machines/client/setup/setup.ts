@@ -24,7 +24,7 @@ import { changesOf, planText, summaryText } from './texts.ts'
 import { inspectAll, refuse, type SetupNeeds, withConnections } from './connections.ts'
 import { saveDestinations } from './destinations.ts'
 import { planReplacement } from './replace.ts'
-import { tryMachines } from './trials.ts'
+import { tryMachines } from './doctor-probes.ts'
 import { planRestoration } from './restore.ts'
 
 interface Mode {
@@ -127,7 +127,7 @@ async function setUpMachines(
     plan.machines.map(({ nodeId, machine }) => [nodeId, machine.destination] as const),
   )
 
-  const trialTasks = await tryMachines(plan.machines, connectionOf)
+  const probeTasks = await tryMachines(plan.machines, connectionOf)
 
   await addProtection(cli, cluster, protection, request.profile)
   // After a restore, the data returns with the next deploy.
@@ -142,7 +142,7 @@ async function setUpMachines(
       secretFiles: credentials.files(cluster),
       backupWarnings: run.backupWarnings,
       repairTasks: run.repairTasks,
-      trialTasks,
+      probeTasks,
       outOfReach: await coordinatorsOutOfReach(plan),
     }),
   )

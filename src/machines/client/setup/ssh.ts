@@ -19,7 +19,7 @@ export type SetupStep =
   | 'prepare'
   | 'enable_updates'
   | 'start'
-  | 'run_trials'
+  | 'run_probes'
   | 'make_mounted_directory'
   | 'replace_recovery_key'
   | 'mark'

@@ -180,7 +180,7 @@ interface Outcome {
   backupWarnings: readonly string[]
   repairTasks?: readonly string[]
   /** What has failed on the machines, or could not be tried. */
-  trialTasks?: readonly string[]
+  probeTasks?: readonly string[]
   /** The coordinators to which this computer cannot connect. */
   outOfReach?: readonly MachinePlan[]
 }
@@ -189,7 +189,7 @@ interface Outcome {
 export function summaryText(
   plan: SetupPlan,
   request: SetupRequest,
-  { view, url, hasAlerts, secretFiles, repairTasks = [], trialTasks = [], backupWarnings, outOfReach = [] }: Outcome,
+  { view, url, hasAlerts, secretFiles, repairTasks = [], probeTasks = [], backupWarnings, outOfReach = [] }: Outcome,
 ): string {
   const { machines, shared } = plan
   const names = (some: readonly MachinePlan[]): string => some.map(({ nodeId }) => nodeId).join(', ')
@@ -208,7 +208,7 @@ export function summaryText(
   const tasks = [
     ...repairTasks,
     ...dataTasks(data, profile),
-    ...trialTasks,
+    ...probeTasks,
     ...view.nodes.flatMap(({ id, isAlive }) =>
       isAlive
         ? []

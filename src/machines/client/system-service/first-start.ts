@@ -10,7 +10,7 @@ const LINES_MAX = 12
 export interface FirstStartNeeds {
   environment: Readonly<Record<string, string | undefined>>
   onEvent: (event: NodeEvent) => void
-  /** Aborts the trial start. */
+  /** Aborts the first start. */
   signal: AbortSignal
 }
 

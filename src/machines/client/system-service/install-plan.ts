@@ -121,7 +121,7 @@ export function requireUsable(plan: InstallPlan, config: NodeConfig): void {
 }
 
 /**
- * Checks that no file is in a folder that macOS hides from launchd jobs. The trial start cannot notice that, because it has the terminal's
+ * Checks that no file is in a folder that macOS hides from launchd jobs. The first start cannot notice that, because it has the terminal's
  * permissions.
  * @throws {CliError} P2P_CLI_USAGE with the cause and a fix
  */

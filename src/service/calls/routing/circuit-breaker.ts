@@ -19,7 +19,7 @@ const INSTANCE_ERRORS: ReadonlySet<ErrorCode | undefined> = new Set<ErrorCode>([
 
 /**
  * Stops sending calls to an instance when most calls to it fail. A closed breaker admits all calls, and an open breaker admits none. After a
- * delay, an open breaker becomes half-open and admits one trial call at a time.
+ * delay, an open breaker becomes half-open and admits one probe call at a time.
  */
 export class CircuitBreaker {
   #windowBeginMs = -Infinity
@@ -34,12 +34,12 @@ export class CircuitBreaker {
     return this.#opensAtMs === undefined
   }
 
-  /** Time at which a trial call is allowed; undefined while the breaker is closed. */
+  /** Time at which a probe call is allowed; undefined while the breaker is closed. */
   get retryAtMs(): number | undefined {
     return this.#opensAtMs
   }
 
-  /** Whether a call may proceed now. If the breaker is half-open, the admitted call becomes the trial. */
+  /** Whether a call may proceed now. If the breaker is half-open, the admitted call becomes the probe. */
   admits(nowMs: number): boolean {
     if (this.#opensAtMs === undefined) return true
     if (nowMs < this.#opensAtMs || this.#isTrying) return false

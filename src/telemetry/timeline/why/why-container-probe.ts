@@ -1,4 +1,4 @@
-import type { ContainerTrial } from '../../../base/services/container-trial.ts'
+import type { ContainerProbe } from '../../../base/services/container-probe.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { stepsOf } from '../../contract/problem-parts.ts'
@@ -9,11 +9,11 @@ import type { ServiceWhyFacts } from './why-facts.ts'
 
 export interface ContainerProbeNeeds {
   /** Has a node run its test container. */
-  checkFirewall?: ((nodeId: NodeId) => Promise<ContainerTrial>) | undefined
+  checkFirewall?: ((nodeId: NodeId) => Promise<ContainerProbe>) | undefined
 }
 
 /** `failure` says why the container did not run. */
-type NodeProbe = ContainerTrial & { nodeId: NodeId; failure?: string }
+type NodeProbe = ContainerProbe & { nodeId: NodeId; failure?: string }
 
 /**
  * Runs a test container on the nodes of a container service. A firewall in the way of its uses becomes the cause, because it explains the

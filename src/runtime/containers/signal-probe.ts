@@ -1,5 +1,5 @@
 /* Tries whether the processes of a container can signal each other. PostgreSQL needs that, and so does gosu to switch its user. */
-import type { SignalTrial } from '../../base/services/container-trial.ts'
+import type { SignalProbe } from '../../base/services/container-probe.ts'
 import { profilesIn } from '../processes/apparmor.ts'
 
 /** The first release whose AppArmor profile allows signals between processes with a stacked label. */
@@ -57,7 +57,7 @@ export const SIGNAL_FUNCTION = `async () => {
 }`
 
 /** Names the cause of a failure, and its fix. Only a refusal by the kernel counts as denied. */
-export function judgeSignals({ step, error, label }: SignalOutcome, isPodman: boolean): SignalTrial {
+export function judgeSignals({ step, error, label }: SignalOutcome, isPodman: boolean): SignalProbe {
   if (error === undefined) return { state: 'delivered' }
   if (step === 'start') return { state: 'unknown', reason: `the test container cannot start a process (${error})` }
   if (step === 'switch') return { state: 'unknown', reason: `the test container cannot switch its user (${error})` }

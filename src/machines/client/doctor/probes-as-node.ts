@@ -1,4 +1,4 @@
-/* Runs the trials in a process like the node's. Root would pass them where the node fails, because AppArmor and the kernel exempt it. */
+/* Runs the probes in a process like the node's. Root would pass them where the node fails, because AppArmor and the kernel exempt it. */
 import { statSync } from 'node:fs'
 import { messageOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
@@ -11,31 +11,31 @@ import { findUser, identityOf } from '../system-service/machine-user.ts'
 import type { SystemServiceState } from '../system-service/service-manager.ts'
 import { PROFILE_NAME, SERVICE_NAME } from '../system-service/systemd-unit.ts'
 import { type DoctorFinding, parseFindings, warning } from './finding.ts'
-import { runTrials } from './trial-checks.ts'
+import { runProbes } from './probe-checks.ts'
 
-const TRIALS_S_MAX = 120
+const PROBES_S_MAX = 120
 /** The settings of a unit that decide what its processes may do. `Environment=` is left out, because it may hold secrets. */
 const RESTRICTIONS =
   /^(?:User|Group|SupplementaryGroups|EnvironmentFile|AppArmorProfile|NoNewPrivileges|\w*Capabilit\w+|\w+Paths|(?:Protect|Private|Lock|SystemCall|MemoryDeny)\w+|Restrict\w+)=.*/gm
 
 /** The node to try. */
-export interface TrialTarget {
+export interface ProbeTarget {
   /** With the absolute path of its file. */
   node: { file: string; config: NodeConfig } | undefined
   /** Set if it runs as the systemd service. */
   service: SystemServiceState | undefined
 }
 
-/** Runs the trials as the node's user, and with the label and restrictions of its service. A trial that cannot run is a warning. */
-export async function runTrialsAsNode(
+/** Runs the probes as the node's user, and with the label and restrictions of its service. A probe that cannot run is a warning. */
+export async function runProbesAsNode(
   cli: Pick<CliContext, 'platform'>,
-  { node, service }: TrialTarget,
+  { node, service }: ProbeTarget,
 ): Promise<DoctorFinding[]> {
   const isRoot = cli.platform === 'linux' && process.getuid?.() === 0
   if (service && !isRoot) return [notTried("only root can start a process like the node's", 'sudo p2p doctor')]
 
   const owner = isRoot && node ? statSync(node.config.stateDirectory, { throwIfNoEntry: false })?.uid : undefined
-  if (!service && !owner) return runTrials(cli.platform, node?.config)
+  if (!service && !owner) return runProbes(cli.platform, node?.config)
 
   try {
     const prefix = service ? await likeService() : ['setpriv', ...identityOf(findUser(owner as number)), '--']
@@ -49,7 +49,7 @@ export async function runTrialsAsNode(
 /** Returns a command prefix that starts a temporary unit with the service's settings, including those of its drop-ins. */
 async function likeService(): Promise<string[]> {
   const { stdout: unit } = await runChild('systemctl', ['cat', `${SERVICE_NAME}.service`])
-  const settings = [...(unit.match(RESTRICTIONS) ?? []), `RuntimeMaxSec=${TRIALS_S_MAX}`]
+  const settings = [...(unit.match(RESTRICTIONS) ?? []), `RuntimeMaxSec=${PROBES_S_MAX}`]
   const properties = settings.map((setting) => `--property=${setting.replaceAll('%%', '%')}`)
   return ['systemd-run', '--quiet', '--wait', '--pipe', '--collect', ...properties, '--']
 }
@@ -58,7 +58,7 @@ async function likeService(): Promise<string[]> {
 async function runElsewhere(prefix: readonly string[], file: string | undefined): Promise<DoctorFinding[]> {
   const flags = ['--trials-here', '--output', 'json', ...(file === undefined ? [] : ['--config', file])]
   const [command = '', ...args] = [...prefix, ...ownCommand(), 'doctor', ...flags]
-  const options = { cwd: '/', input: '', timeout: TRIALS_S_MAX * 1_000 }
+  const options = { cwd: '/', input: '', timeout: PROBES_S_MAX * 1_000 }
   const { error, stdout, stderr } = await tryChild(command, args, options)
 
   const findings = parseFindings(stdout)
@@ -68,7 +68,7 @@ async function runElsewhere(prefix: readonly string[], file: string | undefined)
   throw new Error(lastLine || `${command} exited with ${error?.code ?? 'no result'}`)
 }
 
-/** The trials get the profile as it is now. A node that started before it was loaded does not have it. */
+/** The probes get the profile as it is now. A node that started before it was loaded does not have it. */
 function checkRunningLabel(pid: number | undefined): DoctorFinding[] {
   if (pid === undefined || !needsProfile() || profilesOf(pid).includes(PROFILE_NAME)) return []
   return [warning('AppArmor', `the node has started without the profile ${PROFILE_NAME}`, APPARMOR_REMEDY)]

@@ -4,7 +4,7 @@ import { CONFIG_FILE, type Machine } from './machine.ts'
 import type { MachinePlan } from './plan-machine.ts'
 import type { SshConnection } from './ssh.ts'
 
-/** Runs the trials of `p2p doctor` on every machine. @returns a task for each one that has failed or could not run */
+/** Runs the probes of `p2p doctor` on every machine. @returns a task for each one that has failed or could not run */
 export async function tryMachines(
   plans: readonly MachinePlan[],
   connectionOf: (machine: Machine) => SshConnection,
@@ -26,7 +26,7 @@ async function tryMachine(connection: SshConnection): Promise<string[]> {
   ]
 
   try {
-    const facts = await connection.step('run_trials', {})
+    const facts = await connection.step('run_probes', {})
     const findings = parseFindings(facts.get('findings') ?? '')
     if (!findings) return notTried('its p2p command has failed, or is of an earlier release')
 

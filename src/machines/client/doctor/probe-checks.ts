@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { messageOf } from '../../../base/errors.ts'
 import { USE_PORTS } from '../../../base/services/container-ports.ts'
-import type { SignalTrial } from '../../../base/services/container-trial.ts'
+import type { SignalProbe } from '../../../base/services/container-probe.ts'
 import type { NodeConfig } from '../../../config/index.ts'
 import { overlaySupport, type SystemTools, systemTools } from '../../../runtime/index.ts'
 import { type DoctorFinding, ok, problem, skippedFinding, warning } from './finding.ts'
@@ -13,7 +13,7 @@ const FIREWALL = 'Firewall'
 const SIGNALS = 'Container signals'
 
 /** Tries a sandbox and, with a configuration, an overlay and a container. */
-export async function runTrials(platform: NodeJS.Platform, config: NodeConfig | undefined): Promise<DoctorFinding[]> {
+export async function runProbes(platform: NodeJS.Platform, config: NodeConfig | undefined): Promise<DoctorFinding[]> {
   const tools = await systemTools()
   const findings = checkConfinement(platform, tools)
   if (!config) return findings
@@ -64,7 +64,7 @@ async function checkContainer(socketPath: string): Promise<DoctorFinding[]> {
   }
 }
 
-function signalFinding(signals: SignalTrial): DoctorFinding {
+function signalFinding(signals: SignalProbe): DoctorFinding {
   if (signals.state === 'delivered') return ok(SIGNALS, 'delivered, also after a switch of user')
   if (signals.state === 'denied') return problem(SIGNALS, signals.reason, signals.remedy)
 

@@ -25,21 +25,21 @@ export interface SharedServer {
 }
 
 /**
- * Stores values with a TTL. A value may be evicted before it expires. Keys are grouped in scopes, and a scope can be cleared as a whole.
- * Scopes and keys may be any string. Values are copied in and out as JSON. While the shared cache server is unavailable, operations use this
+ * Stores values with a TTL. A value may be evicted before it expires. Keys are grouped in namespaces, and a namespace can be cleared as a whole.
+ * Namespaces and keys may be any string. Values are copied in and out as JSON. While the shared cache server is unavailable, operations use this
  * node's memory instead of failing or waiting.
  */
 export interface Cache {
   /** @returns undefined on a cache miss */
-  get(scope: string, key: string): Promise<JsonValue | undefined>
+  get(namespace: string, key: string): Promise<JsonValue | undefined>
   /**
    * Stores the value for `ttlMs`. A value over 1 MiB is not stored, and the key's previous value is deleted.
    * @throws {TypeError} if the value cannot be serialised as JSON (a cycle or a bigint)
    */
-  set(scope: string, key: string, value: JsonValue, ttlMs: number): Promise<void>
-  delete(scope: string, key: string): Promise<void>
-  /** Deletes every entry that was in the scope when the call started. */
-  clear(scope: string): Promise<void>
+  set(namespace: string, key: string, value: JsonValue, ttlMs: number): Promise<void>
+  delete(namespace: string, key: string): Promise<void>
+  /** Deletes every entry that was in the namespace when the call started. */
+  clear(namespace: string): Promise<void>
   /**
    * Returns the cached value, or calls `compute` and caches its result for `ttlMs`. Concurrent calls on this node share one computation, whose
    * `signal` is aborted once all callers have given up. A failure is passed to every waiting caller. Failures and `undefined` are not cached.
@@ -47,7 +47,7 @@ export interface Cache {
    * @throws the error from `compute`, or the reason of `signal`
    */
   getOrCompute<T>(
-    scope: string,
+    namespace: string,
     key: string,
     ttlMs: number,
     compute: (signal: AbortSignal) => Promise<T> | T,

@@ -1,12 +1,12 @@
 import { Buffer } from 'node:buffer'
 import { assert } from '../base/assert.ts'
 import type { Component } from '../base/component.ts'
-import { addressOf, scopePrefix } from './address.ts'
+import { addressOf, namespacePrefix } from './address.ts'
 import { type Cache, type CacheStats, type JsonValue, VALUE_BYTES_MAX } from './cache.ts'
 import { SingleFlight } from './single-flight.ts'
 import type { Store } from './store.ts'
 
-/** Implements scopes, keys and JSON values on top of any string store. */
+/** Implements namespaces, keys and JSON values on top of any string store. */
 export class StoreCache implements Cache, Component {
   readonly name = 'cache'
   readonly #store: Store
@@ -26,38 +26,38 @@ export class StoreCache implements Cache, Component {
     return this.#store.stop()
   }
 
-  async get(scope: string, key: string): Promise<JsonValue | undefined> {
-    const text = await this.#read(addressOf(scope, key))
+  async get(namespace: string, key: string): Promise<JsonValue | undefined> {
+    const text = await this.#read(addressOf(namespace, key))
     return text === undefined ? undefined : (JSON.parse(text) as JsonValue)
   }
 
-  async set(scope: string, key: string, value: JsonValue, ttlMs: number): Promise<void> {
+  async set(namespace: string, key: string, value: JsonValue, ttlMs: number): Promise<void> {
     const text = JSON.stringify(value)
-    const address = addressOf(scope, key)
+    const address = addressOf(namespace, key)
     this.#flights.forget(address)
     await this.#write(address, text, ttlMs)
   }
 
-  async delete(scope: string, key: string): Promise<void> {
-    const address = addressOf(scope, key)
+  async delete(namespace: string, key: string): Promise<void> {
+    const address = addressOf(namespace, key)
     this.#flights.forget(address)
     await this.#store.remove(address)
   }
 
-  async clear(scope: string): Promise<void> {
-    const prefix = scopePrefix(scope)
+  async clear(namespace: string): Promise<void> {
+    const prefix = namespacePrefix(namespace)
     this.#flights.forgetAll(prefix)
     await this.#store.removeAll(prefix)
   }
 
   async getOrCompute<T>(
-    scope: string,
+    namespace: string,
     key: string,
     ttlMs: number,
     compute: (signal: AbortSignal) => Promise<T> | T,
     signal?: AbortSignal,
   ): Promise<T> {
-    const address = addressOf(scope, key)
+    const address = addressOf(namespace, key)
     const text = await this.#flights.join(
       address,
       async (flightSignal, isCurrent) => {

@@ -1,6 +1,6 @@
 export type { Call, CallTarget } from '../rpc/index.ts'
 export { bothListeners, type CallSpan, openSpan, type SpanListener } from './calls/call-span.ts'
-export { currentTraceId } from './calls/call-scope.ts'
+export { currentTraceId } from './calls/call-context.ts'
 export { neverRan } from './calls/routing/resilience.ts'
 export { isSibling, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
 export type { PublishedEvent } from './events/subscribers.ts'

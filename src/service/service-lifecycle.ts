@@ -11,7 +11,7 @@ import { prepareToDescribe } from './definition/describe-schema.ts'
 import type { Settings } from './child/child-message.ts'
 import { formatMethodName } from '../rpc/index.ts'
 import { withEventServices } from './calls/bound-service.ts'
-import { callScope } from './calls/call-scope.ts'
+import { callContext } from './calls/call-context.ts'
 import type { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
 import type { LocalMethod } from './calls/dispatch/local-method.ts'
 import { describeMethod } from './definition/method-descriptor.ts'
@@ -432,7 +432,7 @@ export class ServiceLifecycle {
 
 /** A hook of an `inline` service would otherwise run as part of the call that starts or stops the service, and act for that call's user. */
 function outsideCalls<Result>(hook: () => Result): Result {
-  return callScope.run(undefined, hook)
+  return callContext.run(undefined, hook)
 }
 
 function schemasOf({ options: { params, result, item } }: LoadedMethod): (Schema | undefined)[] {

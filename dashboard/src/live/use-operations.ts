@@ -19,8 +19,8 @@ export function useOperations(subject: string): ApiOperation[] {
 }
 
 /** Returns the operation that is running or has ended last, and refreshes the page when it ends. */
-export function useLatestOperation(scope: ApiOperation['scope'], subject: string): ApiOperation | undefined {
-  const own = useOperations(subject).filter((each) => each.scope === scope)
+export function useLatestOperation(targetKind: ApiOperation['scope'], subject: string): ApiOperation | undefined {
+  const own = useOperations(subject).filter((each) => each.scope === targetKind)
   const queries = useQueryClient()
   const isRunning = hasRunning(own)
   const wasRunning = useRef(false)

@@ -25,7 +25,7 @@ export function LogsPage({ services }: { services?: readonly string[] }) {
   )
   const [selected, setSelected] = useState<ApiLogLine>()
   const [debouncedFilter] = useDebouncedValue(filter, TYPING_MS)
-  const scope = services?.join(',') ?? ''
+  const allServices = services?.join(',') ?? ''
   const onMoment = (at: string | undefined): void => void changeAddress({ at }, true)
   const shown = {
     filters: (
@@ -35,8 +35,8 @@ export function LogsPage({ services }: { services?: readonly string[] }) {
       </>
     ),
     filter: useMemo(
-      () => ({ ...debouncedFilter, service: debouncedFilter.service || scope }),
-      [debouncedFilter, scope],
+      () => ({ ...debouncedFilter, service: debouncedFilter.service || allServices }),
+      [debouncedFilter, allServices],
     ),
     selected,
     onSelect: useCallback((line: ApiLogLine) => setSelected((known) => (known === line ? undefined : line)), []),

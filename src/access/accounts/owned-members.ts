@@ -7,7 +7,7 @@ import {
   type ServiceAccountRights,
 } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
-import type { Scope } from '../rights/scope.ts'
+import type { Permit } from '../rights/permit.ts'
 import type { Rights } from '../rights/rights.ts'
 import { changedGrant, type GrantRequest } from './requested-grant.ts'
 import type { User } from './user.ts'
@@ -21,7 +21,7 @@ type Account = ReadonlyGrant & Pick<User, 'name' | 'program'>
 
 /** The members of an owner's projects. The owner sees and changes their roles in those projects, and nothing else of any account. */
 export class OwnedMembers {
-  readonly #scope: Scope
+  readonly #permit: Permit
   readonly #projects: readonly string[]
 
   /** @returns undefined for an admin */
@@ -29,8 +29,8 @@ export class OwnedMembers {
     return rights.isAdmin ? undefined : new OwnedMembers(rights.owned(), rights.grant?.owns ?? [])
   }
 
-  private constructor(scope: Scope, projects: readonly string[]) {
-    this.#scope = scope
+  private constructor(permit: Permit, projects: readonly string[]) {
+    this.#permit = permit
     this.#projects = projects
   }
 
@@ -46,7 +46,7 @@ export class OwnedMembers {
 
   /** @throws {RpcError} P2P_RPC_ACCESS_DENIED, P2P_AUTH_USER_EXISTS, P2P_RPC_TOO_MANY_ITEMS */
   requireInvitable(request: AccountRequest, users: readonly User[]): void {
-    if ('program' in request) throw this.#scope.denial('cannot add a service account. Ask an admin')
+    if ('program' in request) throw this.#permit.denial('cannot add a service account. Ask an admin')
     this.#requireOwn({ ...request, projects: request.projects ?? null })
     const { name } = request
     if (users.some((user) => user.name === name && !this.#isMember(user))) {
@@ -84,17 +84,17 @@ export class OwnedMembers {
   #requireOwn(request: GrantRequest): void {
     const { role, projects, views = [], creates } = request
     if (role === 'admin' || projects === null)
-      throw this.#scope.denial(
+      throw this.#permit.denial(
         'cannot give a role in the whole cluster. Name a project with --project, or ask an admin',
       )
-    if (creates) throw this.#scope.denial('cannot let a user create projects. Ask an admin')
+    if (creates) throw this.#permit.denial('cannot let a user create projects. Ask an admin')
     const foreign = [...(projects ?? []), ...views].find((project) => !this.#projects.includes(project))
-    if (foreign !== undefined) throw this.#scope.denial(`cannot give a role in ${foreign}. Ask its owner or an admin`)
+    if (foreign !== undefined) throw this.#permit.denial(`cannot give a role in ${foreign}. Ask its owner or an admin`)
   }
 
   #requireMember(name: string, user: Account | undefined): void {
     if (user && this.#isMember(user)) return
-    throw this.#scope.denial(
+    throw this.#permit.denial(
       `cannot change ${name}, who has no account as a member there. Invite a new user with p2p users add, or ask an admin`,
     )
   }

@@ -31,12 +31,12 @@ export function hostPlanNeeds(context: DeployHostContext): HostPlanNeeds {
 }
 
 /** Returns the services of the previews whose hosts a project may take. A limited caller cannot touch the previews of other projects. */
-function yieldingServices({ needs, rights, scope }: DeployHostContext, request: ProjectRequest): string[] {
+function yieldingServices({ needs, rights, permit }: DeployHostContext, request: ProjectRequest): string[] {
   if (request.preview) return []
   const repository = needs.repositories?.list().find(({ name }) => name === request.project)
 
   function yields(preview: PreviewStatus): boolean {
-    if (!scope.limits || preview.project === request.project) return true
+    if (!permit.limits || preview.project === request.project) return true
     if (preview.project !== repository?.project) return false
 
     // The request is for an environment, which replaces the preview of its own branch.
@@ -50,14 +50,14 @@ function yieldingServices({ needs, rights, scope }: DeployHostContext, request: 
 
 /** A token that could remove a protected host could add it again without its rules. */
 function removalObstacle(
-  { rights, scope }: HostContext,
+  { rights, permit }: HostContext,
   table: HostTable,
   hosts: readonly Host[],
   name: string,
 ): string | undefined {
   if (!rights.isAdmin && hosts.some((host) => host.name === name && isDashboard(host)))
     return `${name} serves the dashboard. Ask an admin to run`
-  const mayRemove = rights.may('DELETE /api/hosts/{host}') && !(rights.isMember && foreignHost(scope, hosts, name))
-  if (!mayRemove && table.guardsOf(name).length > 0) return `${name} has access rules. Ask ${scope.superior} to run`
+  const mayRemove = rights.may('DELETE /api/hosts/{host}') && !(rights.isMember && foreignHost(permit, hosts, name))
+  if (!mayRemove && table.guardsOf(name).length > 0) return `${name} has access rules. Ask ${permit.superior} to run`
   return undefined
 }

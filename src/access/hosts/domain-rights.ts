@@ -6,7 +6,7 @@ import type { DomainGrant, Host, GatewayAdmin } from '../../gateway/contract/gat
 import type { Zones } from '../../gateway/contract/zones.ts'
 import { isAddress } from '../../gateway/index.ts'
 import { knownProjects, type RightsNeeds } from '../rights/rights.ts'
-import type { Scope } from '../rights/scope.ts'
+import type { Permit } from '../rights/permit.ts'
 
 /** The state that says who has a domain. */
 export interface DomainNeeds extends RightsNeeds {
@@ -40,11 +40,11 @@ interface Claim {
  */
 export function requireOwnDomain(
   needs: DomainNeeds,
-  scope: Scope,
+  permit: Permit,
   hosts: readonly Host[],
   { name, path }: Pick<Host, 'name' | 'path'>,
 ): void {
-  const { limits } = scope
+  const { limits } = permit
   const isTaken = hosts.some((host) => host.name === name && (host.path === '/' || path !== '/'))
   if (!limits || isAddress(name) || isTaken) return
   const owners = needs.projects?.owners() ?? new Map<string, undefined>()
@@ -58,7 +58,7 @@ export function requireOwnDomain(
     hosts: hosts.flatMap(({ service, ...host }) => {
       const project = host.project ?? owners.get(service ?? '')
       if ((service ?? project) === undefined || previews.has(project ?? '')) return []
-      return { ...host, project, isOwn: scope.hasService(service) || own.includes(project ?? '') }
+      return { ...host, project, isOwn: permit.hasService(service) || own.includes(project ?? '') }
     }),
     grants: needs.gatewayAdmin?.domainGrants.list() ?? [],
     zones: needs.zones?.connected() ?? [],
@@ -76,7 +76,7 @@ export function requireOwnDomain(
     )
   const project = own.length === 1 ? own[0] : 'NAME'
   const fix = `Ask an admin to run: p2p hosts grant ${domainOf(name)} --project ${project}`
-  throw scope.denial(`cannot add ${name}, which ${obstacle}. ${fix}`)
+  throw permit.denial(`cannot add ${name}, which ${obstacle}. ${fix}`)
 }
 
 /** @throws {RpcError} P2P_GATEWAY_HOST_INVALID if a grant would give a project more than this domain */

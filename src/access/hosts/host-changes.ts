@@ -7,10 +7,10 @@ import type { RequestedHostSettings } from '../../gateway/contract/host-schemas.
 import { settingsOf, type HostTargetNeeds, knownService, refuseDatabase } from '../../gateway/hosts/index.ts'
 import { formatHost, parseHost } from '../../gateway/index.ts'
 import type { Rights } from '../rights/rights.ts'
-import type { Scope } from '../rights/scope.ts'
+import type { Permit } from '../rights/permit.ts'
 import { requireOwnDomain, type DomainNeeds } from './domain-rights.ts'
 import {
-  hostScope,
+  hostPermit,
   loosensLogin,
   requireMayRoute,
   requireOwnHost,
@@ -30,7 +30,7 @@ export interface HostContext {
   admin: Pick<GatewayAdmin, 'hosts'>
   rights: Rights
   /** The services whose hosts may change. */
-  scope: Scope
+  permit: Permit
 }
 
 interface HostRequest extends RequestedHostSettings {
@@ -53,7 +53,7 @@ export function permittedTarget(needs: HostTargetNeeds, rights: Rights, name: st
 
 /** Converts a request to a change of a host. @throws {RpcError} P2P_RPC_ACCESS_DENIED if the caller may not make the change */
 export async function permittedChange(
-  { needs, admin, rights, scope: ownScope }: HostContext,
+  { needs, admin, rights, permit: ownPermit }: HostContext,
   { host, service, redirect, project: named, ...settings }: HostRequest,
 ): Promise<HostChange> {
   const place = parseHost(host)
@@ -64,19 +64,20 @@ export async function permittedChange(
   if (Object.keys(others).length > 0 || loosensLogin(admin, place, login)) requireUser(caller, host)
   requireMayRoute(caller, admin, place, { service })
 
-  const changesRedirect = ownScope.limits !== undefined && (redirect ?? current?.redirect) !== undefined
-  const scope = changesRedirect && rights.isMember ? requireOwnRedirect(needs, rights, admin.hosts(), place) : ownScope
+  const changesRedirect = ownPermit.limits !== undefined && (redirect ?? current?.redirect) !== undefined
+  const permit =
+    changesRedirect && rights.isMember ? requireOwnRedirect(needs, rights, admin.hosts(), place) : ownPermit
   if (changesRedirect && !rights.isMember && current?.redirect !== undefined)
-    throw scope.denial(
+    throw permit.denial(
       `cannot take requests from ${formatHost(place)}, which is a redirect. Ask an operator to add the host`,
     )
 
   const keepsTarget = rights.isMember && service === undefined
   if (!(keepsTarget && changesRedirect))
-    requireOwnHost(scope, admin.hosts(), { ...place, service: keepsTarget ? current?.service : service })
-  requireOwnDomain(needs, scope, admin.hosts(), place)
+    requireOwnHost(permit, admin.hosts(), { ...place, service: keepsTarget ? current?.service : service })
+  requireOwnDomain(needs, permit, admin.hosts(), place)
   const project = redirect && projectOfRedirect(needs, rights, admin.hosts(), { ...place, redirect, project: named })
-  if (rights.isMember && Object.keys(settings).length > 0) requireWholeName(scope, admin.hosts(), place.name)
+  if (rights.isMember && Object.keys(settings).length > 0) requireWholeName(permit, admin.hosts(), place.name)
   if (service !== undefined && service !== current?.service) refuseDatabase(needs, formatHost(place), service)
 
   const { add_deny: addDeny, remove_deny: removeDeny, ...replaced } = settings
@@ -97,11 +98,11 @@ export async function permittedChange(
 
 /** Checks that the caller may remove a host. @throws {RpcError} P2P_RPC_ACCESS_DENIED */
 export function requireRemovable(
-  { needs, admin, rights }: Omit<HostContext, 'scope'>,
+  { needs, admin, rights }: Omit<HostContext, 'permit'>,
   place: Pick<Host, 'name' | 'path'>,
 ): void {
   requireMayRoute(rights.caller, admin, place)
-  requireWholeName(hostScope(needs, rights), admin.hosts(), place.name)
+  requireWholeName(hostPermit(needs, rights), admin.hosts(), place.name)
 
   const current = admin.hosts().find((each) => formatHost(each) === formatHost(place))
   if (rights.isMember && current?.redirect !== undefined) requireOwnRedirect(needs, rights, admin.hosts(), current)

@@ -2,7 +2,7 @@ import { RpcError } from '../../base/errors.ts'
 import { includesRole, type UserRole, type Principal, principalLabel } from '../../base/cluster/identity.ts'
 import type { GatewayAdmin, Host, HostChange } from '../../gateway/contract/gateway-admin.ts'
 import { coversName, formatHost, HostTable, isDashboard } from '../../gateway/index.ts'
-import { Scope } from '../rights/scope.ts'
+import { Permit } from '../rights/permit.ts'
 import type { Rights, RightsNeeds } from '../rights/rights.ts'
 
 /**
@@ -84,24 +84,24 @@ function isMatchedLogin({ login, passwordHash, allow, pause }: Host, rules: read
 }
 
 /** Returns the services whose hosts the caller may change. A member's previews get hosts only from their deploys, which apply the admin's rules. */
-export function hostScope({ projects }: Pick<RightsNeeds, 'projects'>, rights: Rights, scope = rights.own()): Scope {
-  const { limits } = scope
-  if (!limits || !rights.isMember) return scope
+export function hostPermit({ projects }: Pick<RightsNeeds, 'projects'>, rights: Rights, permit = rights.own()): Permit {
+  const { limits } = permit
+  if (!limits || !rights.isMember) return permit
   const services = limits.previewsOf.flatMap((project) => projects?.get(project)?.services ?? [])
-  return new Scope({ ...limits, services, previewsOf: [] })
+  return new Permit({ ...limits, services, previewsOf: [] })
 }
 
-/** Returns a host outside the scope that shares requests or access rules with a hostname. */
-export function foreignHost(scope: Scope, hosts: readonly Host[], name: string): Host | undefined {
+/** Returns a host outside the permit that shares requests or access rules with a hostname. */
+export function foreignHost(permit: Permit, hosts: readonly Host[], name: string): Host | undefined {
   return hosts.find(
-    (host) => (coversName(host.name, name) || coversName(name, host.name)) && !scope.hasHost(host, hosts),
+    (host) => (coversName(host.name, name) || coversName(name, host.name)) && !permit.hasHost(host, hosts),
   )
 }
 
-/** Other paths and subdomains inherit a host's rules, so all of them must be within the scope. @throws {RpcError} P2P_RPC_ACCESS_DENIED */
-export function requireWholeName(scope: Scope, hosts: readonly Host[], name: string): void {
-  if (foreignHost(scope, hosts, name))
-    throw scope.denial(`cannot change the rules of ${name}, because other services depend on them. Ask an admin`)
+/** Other paths and subdomains inherit a host's rules, so all of them must be within the permit. @throws {RpcError} P2P_RPC_ACCESS_DENIED */
+export function requireWholeName(permit: Permit, hosts: readonly Host[], name: string): void {
+  if (foreignHost(permit, hosts, name))
+    throw permit.denial(`cannot change the rules of ${name}, because other services depend on them. Ask an admin`)
 }
 
 /** Returns the services that a sign-in at a hostname opens. */
@@ -118,16 +118,16 @@ export function servicesAt(hosts: readonly Host[], name: string): string[] {
  * @throws {RpcError} P2P_RPC_ACCESS_DENIED
  */
 export function requireOwnHost(
-  scope: Scope,
+  permit: Permit,
   hosts: readonly Host[],
   { name, path, service }: Pick<Host, 'name' | 'path'> & { service: string | undefined },
 ): void {
-  if (!scope.limits) return
-  if (service === undefined) throw scope.denial('can only route a host to one of those services')
-  scope.requireService(service)
+  if (!permit.limits) return
+  if (service === undefined) throw permit.denial('can only route a host to one of those services')
+  permit.requireService(service)
   const current = hosts.find((host) => host.name === name && host.path === path)
-  const foreign = current ? (scope.hasHost(current, hosts) ? undefined : current) : foreignHost(scope, hosts, name)
-  if (foreign && scope.limits.previewsOf.length > 0)
+  const foreign = current ? (permit.hasHost(current, hosts) ? undefined : current) : foreignHost(permit, hosts, name)
+  if (foreign && permit.limits.previewsOf.length > 0)
     throw new RpcError(
       'P2P_RPC_ACCESS_DENIED',
       `a preview cannot take requests from ${foreign.name}: give it another name or host`,
@@ -135,11 +135,11 @@ export function requireOwnHost(
   if (foreign) {
     // Another project's hostname would be hidden from a member.
     const other =
-      scope.limits.isMember && foreign.name !== name ? `another project's host, which overlaps ${name}` : foreign.name
-    throw scope.denial(`cannot take requests from ${other}. Ask ${scope.superior} to add the host`)
+      permit.limits.isMember && foreign.name !== name ? `another project's host, which overlaps ${name}` : foreign.name
+    throw permit.denial(`cannot take requests from ${other}. Ask ${permit.superior} to add the host`)
   }
   // A service that has lost its protected host could then be given an open one.
   if (current && current.service !== service && new HostTable(hosts).guardsOf(name).length > 0) {
-    throw scope.denial(`cannot move ${formatHost(current)}, which has access rules. Ask ${scope.superior} to move it`)
+    throw permit.denial(`cannot move ${formatHost(current)}, which has access rules. Ask ${permit.superior} to move it`)
   }
 }

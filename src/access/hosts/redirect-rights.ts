@@ -1,28 +1,30 @@
 import { RpcError } from '../../base/errors.ts'
 import type { Host } from '../../gateway/contract/gateway-admin.ts'
 import { formatHost, HostTable } from '../../gateway/index.ts'
-import type { Scope } from '../rights/scope.ts'
+import type { Permit } from '../rights/permit.ts'
 import { knownProjects, type Rights, type RightsNeeds } from '../rights/rights.ts'
-import { foreignHost, hostScope } from './host-rights.ts'
+import { foreignHost, hostPermit } from './host-rights.ts'
 
 type Place = Pick<Host, 'name' | 'path'>
 
 /**
  * Checks that a limited caller may add, change or remove a redirect, which only an owner may.
- * @returns the scope of the projects that they own
+ * @returns the permit of the projects that they own
  * @throws {RpcError} P2P_RPC_ACCESS_DENIED
  */
-export function requireOwnRedirect(needs: RightsNeeds, rights: Rights, hosts: readonly Host[], place: Place): Scope {
-  const scope = hostScope(needs, rights, rights.owned())
+export function requireOwnRedirect(needs: RightsNeeds, rights: Rights, hosts: readonly Host[], place: Place): Permit {
+  const permit = hostPermit(needs, rights, rights.owned())
   if (!rights.grant?.owns)
-    throw scope.denial("cannot add, change or remove a redirect. Ask the project's owner or an admin")
-  if (foreignHost(scope, hosts, place.name))
-    throw scope.denial(`cannot redirect ${formatHost(place)}, because other services depend on that name. Ask an admin`)
+    throw permit.denial("cannot add, change or remove a redirect. Ask the project's owner or an admin")
+  if (foreignHost(permit, hosts, place.name))
+    throw permit.denial(
+      `cannot redirect ${formatHost(place)}, because other services depend on that name. Ask an admin`,
+    )
   const isProtected = (host: Host): boolean => formatHost(host) === formatHost(place) && host.service !== undefined
   // A service that has lost its protected host could then be given an open one.
   if (hosts.some(isProtected) && new HostTable(hosts).guardsOf(place.name).length > 0)
-    throw scope.denial(`cannot replace ${formatHost(place)}, which has access rules, with a redirect. Remove it first`)
-  return scope
+    throw permit.denial(`cannot replace ${formatHost(place)}, which has access rules, with a redirect. Remove it first`)
+  return permit
 }
 
 /**

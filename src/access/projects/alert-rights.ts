@@ -1,7 +1,7 @@
 import { RpcError } from '../../base/errors.ts'
 import type { SilenceWire, AlertsApi } from '../../telemetry/contract/alert-schemas.ts'
 import type { Rights } from '../rights/rights.ts'
-import { coversSilence, type Sources } from '../rights/scoped-sources.ts'
+import { coversSilence, type Sources } from '../rights/visible-sources.ts'
 
 /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if a member's choice could match an alert of another project */
 export function requireOwnAlerts(
@@ -9,9 +9,9 @@ export function requireOwnAlerts(
   rights: Rights,
   choice: Pick<SilenceWire, 'service' | 'alert_id'> = {},
 ): void {
-  const scope = rights.own()
-  if (coversSilence(needs, rights, scope, choice)) return
-  throw scope.denial('can handle only the alerts there. Name one of those alerts or services')
+  const permit = rights.own()
+  if (coversSilence(needs, rights, permit, choice)) return
+  throw permit.denial('can handle only the alerts there. Name one of those alerts or services')
 }
 
 /** Returns the targets that a name may mean for the caller. An owner may omit the project. Without a name, those of the caller's own level. */

@@ -11,7 +11,7 @@ interface CommandRightsNeeds {
 
 /**
  * Returns the caller as the node that runs a command sees them. An agent counts as an operator of the previews into which it could deploy the
- * same command. The route's scope has already kept it to its projects.
+ * same command. The route's `check` has already kept it to its projects.
  * @throws {RpcError} P2P_RPC_ACCESS_DENIED
  */
 export function commandCaller({ projects, previews }: CommandRightsNeeds, rights: Rights, service: string): Principal {

@@ -2,22 +2,22 @@ import { principalLabel } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { OperationKind, OperationStatus, OperationCancellation } from '../../deploy/contract/operation.ts'
 import type { Rights } from '../rights/rights.ts'
-import type { Scope } from '../rights/scope.ts'
+import type { Permit } from '../rights/permit.ts'
 
 /** An operator may neither begin nor cancel these. */
 const ADMIN_KINDS: readonly OperationKind[] = ['restore', 'upgrade', 'import', 'remove', 'cluster-upgrade']
 
 /** Returns the operations that the caller may view. Those of a deleted project do not pass to the next with its name. */
 export function visibleOperations(rights: Rights, all: readonly OperationStatus[]): OperationStatus[] {
-  const scope = rights.visible()
-  return all.filter((each) => hasOperation(scope, each) && each.atMs >= rights.historyStartMs(each.subject))
+  const permit = rights.visible()
+  return all.filter((each) => hasOperation(permit, each) && each.atMs >= rights.historyStartMs(each.subject))
 }
 
-/** Whether an operation's subject is within a scope. */
-function hasOperation(scope: Scope, operation: OperationStatus): boolean {
-  if (operation.scope === 'project') return scope.hasProject(operation.subject)
-  if (operation.scope === 'service') return scope.hasService(operation.subject)
-  return !scope.limits
+/** Whether an operation's subject is within a permit. */
+function hasOperation(permit: Permit, operation: OperationStatus): boolean {
+  if (operation.scope === 'project') return permit.hasProject(operation.subject)
+  if (operation.scope === 'service') return permit.hasService(operation.subject)
+  return !permit.limits
 }
 
 /**

@@ -26,7 +26,7 @@ import { hostPlanNeeds } from '../hosts/deploy-hosts.ts'
 import type { HostChangeNeeds } from '../hosts/host-changes.ts'
 import { HIDDEN } from '../rights/hide-names.ts'
 import { expectedProjects, type Rights } from '../rights/rights.ts'
-import { Scope } from '../rights/scope.ts'
+import { Permit } from '../rights/permit.ts'
 import { NO_HOST_STEPS } from '../../deploy/contract/host-steps.ts'
 
 /** Only the leader has the optional parts. */
@@ -98,7 +98,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
 
   async function planned(request: ProjectRequest, rights: Rights) {
     const limits = limitsOf(request.rights)
-    const scope = new Scope(
+    const permit = new Permit(
       limits && {
         text: rights.own().limits?.text ?? 'A preview is limited to its services',
         isMember: rights.isMember,
@@ -108,7 +108,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
         previewsOf: request.preview ? [request.preview.project] : [],
       },
     )
-    const hostNeeds = hostPlanNeeds({ needs, admin: gatewayAdmin(), rights, scope })
+    const hostNeeds = hostPlanNeeds({ needs, admin: gatewayAdmin(), rights, permit })
     const plan = await projects().plan(request)
     if (request.kind === 'update') return { plan, steps: NO_HOST_STEPS, request }
     return { ...(await planHosts(hostNeeds, request, plan)), request }

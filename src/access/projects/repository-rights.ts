@@ -1,6 +1,6 @@
 import type { RepositoryStatus, RepositoryRequest } from '../../pushes/contract/repository.ts'
 import type { Rights } from '../rights/rights.ts'
-import type { Scope } from '../rights/scope.ts'
+import type { Permit } from '../rights/permit.ts'
 
 /**
  * Checks that an owner owns every project that the repository can affect. For an environment, that includes the original: the repository may
@@ -19,21 +19,23 @@ export function ownersProject(
 }
 
 /** An environment's repository may deploy the previews of the original project, which its members do not have. */
-export function visibleRepository(scope: Scope, repository: RepositoryStatus): RepositoryStatus {
-  return scope.hasPreviewsOf(repository.project) ? repository : { ...repository, previewPushes: [] }
+export function visibleRepository(permit: Permit, repository: RepositoryStatus): RepositoryStatus {
+  return permit.hasPreviewsOf(repository.project) ? repository : { ...repository, previewPushes: [] }
 }
 
 /** Checks access to a branch. Every branch other than the repository's own is a preview. */
 export function requireBranch(
-  scope: Scope,
+  permit: Permit,
   repository: RepositoryStatus | undefined,
   branch: string | undefined,
 ): void {
-  if (repository && branch !== undefined && branch !== repository.branch) scope.requirePreviews(repository.project)
+  if (repository && branch !== undefined && branch !== repository.branch) permit.requirePreviews(repository.project)
 }
 
 /** Checks a change that also affects the previews that a repository deploys. */
-export function requireItsPreviews(scope: Scope, repository: RepositoryStatus | undefined, job: string): void {
-  if (repository?.previews === undefined || scope.hasPreviewsOf(repository.project)) return
-  throw scope.denial(`cannot ${job} of ${repository.name}, which also deploys another project's previews. Ask an admin`)
+export function requireItsPreviews(permit: Permit, repository: RepositoryStatus | undefined, job: string): void {
+  if (repository?.previews === undefined || permit.hasPreviewsOf(repository.project)) return
+  throw permit.denial(
+    `cannot ${job} of ${repository.name}, which also deploys another project's previews. Ask an admin`,
+  )
 }

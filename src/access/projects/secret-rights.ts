@@ -2,7 +2,7 @@ import { RpcError } from '../../base/errors.ts'
 import { previewPrefixOf } from '../../pushes/contract/previews.ts'
 import type { SecretFacts } from '../../deploy/contract/secrets.ts'
 import { knownProjects, type Rights, type RightsNeeds } from '../rights/rights.ts'
-import type { Scope } from '../rights/scope.ts'
+import type { Permit } from '../rights/permit.ts'
 
 interface SecretRightsNeeds extends RightsNeeds {
   /** Whether the cluster itself uses a secret, for example for backups or single sign-on. */
@@ -31,19 +31,21 @@ export function requireSettable(
 ): void {
   if (rights.isAdmin) return
   const isOwn = ownNames(needs, rights.own())
-  const scope = rights.own()
+  const permit = rights.own()
   for (const secret of names) {
     const users = all.find(({ name }) => name === secret)?.usedBy ?? []
     const isOfCluster = needs.isClusterSecret?.(secret)
-    if (users.length > 0 && !scope.limits && !isOfCluster) continue
+    if (users.length > 0 && !permit.limits && !isOfCluster) continue
     const denial = (reason: string): RpcError =>
       new RpcError('P2P_RPC_ACCESS_DENIED', `${reason}, so only an admin may set it`, { secret })
-    if (scope.limits && !isOwn(secret))
-      throw scope.denial(`cannot set the secret ${secret}. Choose a name that starts with ${scope.limits.projects[0]}/`)
+    if (permit.limits && !isOwn(secret))
+      throw permit.denial(
+        `cannot set the secret ${secret}. Choose a name that starts with ${permit.limits.projects[0]}/`,
+      )
     if (isOfCluster) throw denial(`The secret ${secret} holds credentials of the cluster or its backups`)
     if (!isOwn(secret))
       throw denial(`No service uses the secret ${secret}, and it is not named PROJECT/NAME after a known project`)
-    if (!users.every(scope.hasService)) throw denial(`Another project also uses the secret ${secret}`)
+    if (!users.every(permit.hasService)) throw denial(`Another project also uses the secret ${secret}`)
   }
 }
 
@@ -53,8 +55,8 @@ export function requireSettable(
  */
 export function requireDeletable(needs: SecretRightsNeeds, rights: Rights, secret: string): void {
   if (rights.isAdmin) return
-  const scope = rights.owned()
-  if (!ownNames(needs, scope)(secret)) throw scope.denial(`cannot delete the secret ${secret}. Ask an admin`)
+  const permit = rights.owned()
+  if (!ownNames(needs, permit)(secret)) throw permit.denial(`cannot delete the secret ${secret}. Ask an admin`)
 
   const reason = needs.isClusterSecret?.(secret)
     ? 'it holds credentials of the cluster or its backups'
@@ -66,7 +68,7 @@ export function requireDeletable(needs: SecretRightsNeeds, rights: Rights, secre
 }
 
 /** Returns a test for whether a secret is named after one of the caller's projects, after their previews or after their services. */
-function ownNames(needs: RightsNeeds, { limits }: Scope): (secret: string) => boolean {
+function ownNames(needs: RightsNeeds, { limits }: Permit): (secret: string) => boolean {
   const known = new Set(knownProjects(needs))
   const projects = limits?.projects ?? [...known]
   const services = limits?.services ?? needs.projects?.owners().keys() ?? []

@@ -2,7 +2,7 @@ import { withoutPreview } from '../../base/services/project-index.ts'
 import type { DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { Rights } from '../rights/rights.ts'
-import type { Scope } from '../rights/scope.ts'
+import type { Permit } from '../rights/permit.ts'
 
 /** @throws {RpcError} P2P_RPC_ACCESS_DENIED if a member would create a service outside a project */
 export function rightsOver(
@@ -26,7 +26,7 @@ export function uploaderOf(rights: Rights): { project?: string } {
 }
 
 /** Returns an owner's limit. A name outside it gets the same response whether it exists or not. */
-export function restoreLimit(rights: Rights, ...names: (string | undefined)[]): Scope | undefined {
+export function restoreLimit(rights: Rights, ...names: (string | undefined)[]): Permit | undefined {
   for (const name of names) if (name !== undefined) rights.requireTarget('POST /api/backups/{name}/restore', name)
   return rights.isAdmin ? undefined : rights.owned()
 }

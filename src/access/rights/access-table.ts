@@ -6,17 +6,17 @@ export interface RouteRule {
   roles: readonly AccessRole[]
   /** The service accounts that may call it whatever their role. Only `deploy` may also call other routes. An agent has those of `previews` too. */
   tokens?: readonly ('metrics' | 'deploy' | 'previews' | 'agent')[]
-  /** Opens a route of admins to the owners of a project. The scope then covers only the projects that they own. */
+  /** Opens a route of admins to the owners of a project. The permit then covers only the projects that they own. */
   owners?: true
   /** What a refusal says that the caller cannot do, if the route's summary does not name the user's job. */
   job?: string
   /**
-   * How a caller who has only some projects is kept to them. **A route without a scope is denied to members and limited deploy tokens.**
+   * How a caller who has only some projects is kept to them. **A route without a `check` is denied to members and limited deploy tokens.**
    * - `service`, `project`, `host`, `data`: the path's first parameter must name one of the caller's. `Rights.requireTarget` checks that.
    * - `handler`: the handler filters its response and checks its changes with `request.rights`.
    * - `shared`: it neither shows nor changes anything of a project.
    */
-  scope?: 'service' | 'project' | 'host' | 'data' | 'handler' | 'shared'
+  check?: 'service' | 'project' | 'host' | 'data' | 'handler' | 'shared'
 }
 
 export type AccessRule = 'open' | RouteRule
@@ -36,19 +36,19 @@ const AUTHENTICATED: RouteRule = { roles: [...VIEWERS.roles, ...NODES.roles] }
 export const ACCESS = {
   'GET /health': 'open',
   'GET /health/leader': 'open',
-  'GET /cluster/nodes': { ...AUTHENTICATED, scope: 'handler', tokens: ['previews'] },
+  'GET /cluster/nodes': { ...AUTHENTICATED, check: 'handler', tokens: ['previews'] },
   'GET /cluster/events': AUTHENTICATED,
-  'GET /services': { ...AUTHENTICATED, scope: 'handler', tokens: ['agent'] },
-  'GET /services/{name}': { ...AUTHENTICATED, scope: 'service', tokens: ['agent'] },
-  'POST /services/{name}/restart': { ...OPERATORS, scope: 'service' },
-  'POST /services/{name}/exec': { ...OPERATORS, scope: 'service', tokens: ['agent'] }, // an agent only in its previews
-  'PUT /services/{name}/exec/{run}': { ...OPERATORS, scope: 'service', tokens: ['agent'] },
-  'GET /services/{name}/forward/{port}': { ...OPERATORS, scope: 'service', job: 'forward a port' }, // rechecked while the connection is open
+  'GET /services': { ...AUTHENTICATED, check: 'handler', tokens: ['agent'] },
+  'GET /services/{name}': { ...AUTHENTICATED, check: 'service', tokens: ['agent'] },
+  'POST /services/{name}/restart': { ...OPERATORS, check: 'service' },
+  'POST /services/{name}/exec': { ...OPERATORS, check: 'service', tokens: ['agent'] }, // an agent only in its previews
+  'PUT /services/{name}/exec/{run}': { ...OPERATORS, check: 'service', tokens: ['agent'] },
+  'GET /services/{name}/forward/{port}': { ...OPERATORS, check: 'service', job: 'forward a port' }, // rechecked while the connection is open
   'GET /metrics': { ...AUTHENTICATED, tokens: ['metrics'] },
   'GET /metrics/targets': { ...AUTHENTICATED, tokens: ['metrics'] },
   'GET /openapi.json': AUTHENTICATED,
   'POST /p2p/v1/channel': NODES,
-  'POST /rpc': { ...AUTHENTICATED, scope: 'handler', job: 'call a method' },
+  'POST /rpc': { ...AUTHENTICATED, check: 'handler', job: 'call a method' },
 
   // The documentation pages contain no cluster data. They load /openapi.json, which requires a credential.
   'GET /docs': 'open',
@@ -73,25 +73,25 @@ export const ACCESS = {
   'POST /auth/link': 'open', // the credential is in the body
   'POST /auth/session': 'open', // the credential or link secret is in the body
   'POST /auth/passkeys/sign-in': 'open', // returns the challenge to sign
-  'GET /auth/session': { ...VIEWERS, scope: 'shared', tokens: ['previews'] },
-  'DELETE /auth/session': { ...VIEWERS, scope: 'shared' },
-  'POST /auth/hosts': { ...VIEWERS, scope: 'handler' },
+  'GET /auth/session': { ...VIEWERS, check: 'shared', tokens: ['previews'] },
+  'DELETE /auth/session': { ...VIEWERS, check: 'shared' },
+  'POST /auth/hosts': { ...VIEWERS, check: 'handler' },
 
   // These routes manage the caller's own account. Those that could make the account less secure also require the password.
-  'GET /auth/account': { ...VIEWERS, scope: 'shared' },
-  'PUT /auth/password': { ...VIEWERS, scope: 'shared' },
-  'DELETE /auth/sessions/{id}': { ...VIEWERS, scope: 'shared' },
-  'POST /auth/totp': { ...VIEWERS, scope: 'shared' },
-  'PUT /auth/totp': { ...VIEWERS, scope: 'shared' },
-  'POST /auth/totp/remove': { ...VIEWERS, scope: 'shared' },
-  'POST /auth/passkeys/begin': { ...VIEWERS, scope: 'shared' },
-  'POST /auth/passkeys': { ...VIEWERS, scope: 'shared' },
-  'DELETE /auth/passkeys/{id}': { ...VIEWERS, scope: 'shared' },
-  'GET /api/users': { ...OWNERS, scope: 'handler' },
-  'POST /api/users': { ...OWNERS, scope: 'handler', job: 'add a user' },
-  'PUT /api/users/{name}/role': { ...OWNERS, scope: 'handler', job: "change a user's role" },
+  'GET /auth/account': { ...VIEWERS, check: 'shared' },
+  'PUT /auth/password': { ...VIEWERS, check: 'shared' },
+  'DELETE /auth/sessions/{id}': { ...VIEWERS, check: 'shared' },
+  'POST /auth/totp': { ...VIEWERS, check: 'shared' },
+  'PUT /auth/totp': { ...VIEWERS, check: 'shared' },
+  'POST /auth/totp/remove': { ...VIEWERS, check: 'shared' },
+  'POST /auth/passkeys/begin': { ...VIEWERS, check: 'shared' },
+  'POST /auth/passkeys': { ...VIEWERS, check: 'shared' },
+  'DELETE /auth/passkeys/{id}': { ...VIEWERS, check: 'shared' },
+  'GET /api/users': { ...OWNERS, check: 'handler' },
+  'POST /api/users': { ...OWNERS, check: 'handler', job: 'add a user' },
+  'PUT /api/users/{name}/role': { ...OWNERS, check: 'handler', job: "change a user's role" },
   'POST /api/users/{name}/reset': ADMINS,
-  'DELETE /api/users/{name}': { ...OWNERS, scope: 'handler', job: 'remove a user' },
+  'DELETE /api/users/{name}': { ...OWNERS, check: 'handler', job: 'remove a user' },
 
   // Enrolment routes are open because a joining node sends its proof of identity in the request. The responses are useless to anyone without
   // that proof (docs/internals/enrolment.md).
@@ -103,7 +103,7 @@ export const ACCESS = {
   // Installation on a new machine (docs/internals/install.md).
   'GET /install': 'open',
   'POST /install/program': 'open', // the credential is in the body
-  'GET /install/cli': { ...OPERATORS, scope: 'shared', tokens: ['deploy', 'previews'] },
+  'GET /install/cli': { ...OPERATORS, check: 'shared', tokens: ['deploy', 'previews'] },
 
   // ACME: each request is signed by its account, and creating an account requires a credential (docs/reference/acme.md).
   'GET /acme/directory': 'open',
@@ -123,29 +123,29 @@ export const ACCESS = {
   'POST /acme/certificate/{serial}': 'open',
   'POST /acme/revoke-cert': 'open',
 
-  'GET /api/status': { ...AUTHENTICATED, scope: 'handler', tokens: ['previews'] },
+  'GET /api/status': { ...AUTHENTICATED, check: 'handler', tokens: ['previews'] },
   'GET /api/audit': ADMINS,
   'POST /api/audit/verify': ADMINS,
   'GET /api/acme/credentials': ADMINS,
   'POST /api/acme/credentials': ADMINS,
   'DELETE /api/acme/credentials/{kid}': ADMINS,
-  'GET /api/logs': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'GET /api/logs/events': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'GET /api/logs/sources': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
+  'GET /api/logs': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'GET /api/logs/events': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'GET /api/logs/sources': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
   'DELETE /api/logs': ADMINS,
-  'GET /api/traces': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'GET /api/traces/{id}': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'GET /api/flows': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'GET /api/events': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'GET /api/events/follow': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'GET /api/why/{kind}/{name}': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'GET /api/alerts': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'POST /api/alerts/acknowledge': { ...OPERATORS, scope: 'handler' },
-  'POST /api/alerts/silences': { ...OPERATORS, scope: 'handler' },
-  'DELETE /api/alerts/silences/{id}': { ...OPERATORS, scope: 'handler' },
-  'POST /api/alerts/test': { ...OPERATORS, scope: 'handler' },
-  'POST /api/alerts/targets': { ...OWNERS, scope: 'handler', job: 'choose where alerts go' }, // the coordinator sends requests to the URL
-  'DELETE /api/alerts/targets/{name}': { ...OWNERS, scope: 'handler', job: 'choose where alerts go' },
+  'GET /api/traces': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'GET /api/traces/{id}': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'GET /api/flows': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'GET /api/events': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'GET /api/events/follow': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'GET /api/why/{kind}/{name}': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'GET /api/alerts': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'POST /api/alerts/acknowledge': { ...OPERATORS, check: 'handler' },
+  'POST /api/alerts/silences': { ...OPERATORS, check: 'handler' },
+  'DELETE /api/alerts/silences/{id}': { ...OPERATORS, check: 'handler' },
+  'POST /api/alerts/test': { ...OPERATORS, check: 'handler' },
+  'POST /api/alerts/targets': { ...OWNERS, check: 'handler', job: 'choose where alerts go' }, // the coordinator sends requests to the URL
+  'DELETE /api/alerts/targets/{name}': { ...OWNERS, check: 'handler', job: 'choose where alerts go' },
   'GET /api/ca': VIEWERS,
   'GET /api/ca/rotation': VIEWERS,
   'POST /api/ca/rotation': ADMINS,
@@ -158,7 +158,7 @@ export const ACCESS = {
   'GET /api/nodes/banned': OPERATORS,
   'POST /api/nodes/{id}/ban': ADMINS,
   'DELETE /api/nodes/{id}/ban': ADMINS,
-  'GET /api/coordinators': { ...VIEWERS, scope: 'shared' },
+  'GET /api/coordinators': { ...VIEWERS, check: 'shared' },
   'POST /api/coordinators/add': ADMINS,
   'POST /api/coordinators/remove': ADMINS,
   'GET /api/tokens': ADMINS,
@@ -166,185 +166,185 @@ export const ACCESS = {
   'DELETE /api/tokens/{id}': ADMINS,
 
   // Deployments control what runs on every machine and which secrets it receives.
-  'GET /api/deployments': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
-  'GET /api/deployments/{service}': { ...VIEWERS, scope: 'service', tokens: ['previews'] },
-  'GET /api/deployments/{service}/history': { ...VIEWERS, scope: 'service', tokens: ['agent'] },
-  'GET /api/deployments/{service}/env': { ...OPERATORS, scope: 'service' }, // values may be confidential
-  'GET /api/deployments/{service}/rollout': { ...VIEWERS, scope: 'service', tokens: ['agent'] },
-  'GET /api/deployments/{service}/rollout/events': { ...VIEWERS, scope: 'service', tokens: ['agent'] },
+  'GET /api/deployments': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
+  'GET /api/deployments/{service}': { ...VIEWERS, check: 'service', tokens: ['previews'] },
+  'GET /api/deployments/{service}/history': { ...VIEWERS, check: 'service', tokens: ['agent'] },
+  'GET /api/deployments/{service}/env': { ...OPERATORS, check: 'service' }, // values may be confidential
+  'GET /api/deployments/{service}/rollout': { ...VIEWERS, check: 'service', tokens: ['agent'] },
+  'GET /api/deployments/{service}/rollout/events': { ...VIEWERS, check: 'service', tokens: ['agent'] },
   'POST /api/deployments/{service}/plan': {
     ...OPERATORS,
-    scope: 'service',
+    check: 'service',
     tokens: ['deploy'],
     job: 'deploy or scale a single service',
   },
-  'PUT /api/deployments/{service}': { ...OPERATORS, scope: 'service', tokens: ['deploy'] },
-  'POST /api/deployments/{service}/hosts': { ...OPERATORS, scope: 'service', tokens: ['deploy'] },
-  'POST /api/deployments/{service}/scale': { ...OPERATORS, scope: 'service' },
-  'POST /api/deployments/{service}/move': { ...OPERATORS, scope: 'service' },
-  'POST /api/deployments/{service}/data/export': { ...OWNERS, scope: 'service', job: "export a service's data" },
-  'POST /api/buckets/{service}/import': { ...OWNERS, scope: 'service', job: 'copy a volume into a bucket' }, // may publish its files
-  'POST /api/deployments/{service}/data/import': { ...OWNERS, scope: 'service', job: "import a service's data" },
-  'GET /api/default-backups': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
+  'PUT /api/deployments/{service}': { ...OPERATORS, check: 'service', tokens: ['deploy'] },
+  'POST /api/deployments/{service}/hosts': { ...OPERATORS, check: 'service', tokens: ['deploy'] },
+  'POST /api/deployments/{service}/scale': { ...OPERATORS, check: 'service' },
+  'POST /api/deployments/{service}/move': { ...OPERATORS, check: 'service' },
+  'POST /api/deployments/{service}/data/export': { ...OWNERS, check: 'service', job: "export a service's data" },
+  'POST /api/buckets/{service}/import': { ...OWNERS, check: 'service', job: 'copy a volume into a bucket' }, // may publish its files
+  'POST /api/deployments/{service}/data/import': { ...OWNERS, check: 'service', job: "import a service's data" },
+  'GET /api/default-backups': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
   'PUT /api/default-backups': ADMINS,
   'DELETE /api/default-backups': ADMINS,
-  'GET /api/backups': { ...VIEWERS, scope: 'handler' },
+  'GET /api/backups': { ...VIEWERS, check: 'handler' },
   'PUT /api/backups': ADMINS,
-  'POST /api/backups': { ...OPERATORS, scope: 'handler' },
+  'POST /api/backups': { ...OPERATORS, check: 'handler' },
   'POST /api/data/upgrades': ADMINS,
   'POST /api/repairs/plan': ADMINS,
-  'POST /api/restores': { ...OWNERS, scope: 'handler', job: 'restore a backup' },
-  'POST /api/restores/plan': { ...OWNERS, scope: 'handler', job: 'restore a backup' },
-  'GET /api/backups/{name}': { ...VIEWERS, scope: 'data' },
-  'GET /api/backups/{name}/restore-points': { ...VIEWERS, scope: 'data' },
+  'POST /api/restores': { ...OWNERS, check: 'handler', job: 'restore a backup' },
+  'POST /api/restores/plan': { ...OWNERS, check: 'handler', job: 'restore a backup' },
+  'GET /api/backups/{name}': { ...VIEWERS, check: 'data' },
+  'GET /api/backups/{name}/restore-points': { ...VIEWERS, check: 'data' },
   'PUT /api/backups/{name}': ADMINS, // sends data and a secret to any destination
   'DELETE /api/backups/{name}': ADMINS,
   'POST /api/backups/{name}/default': ADMINS,
-  'POST /api/backups/{name}/run': { ...OPERATORS, scope: 'data' },
-  'POST /api/backups/{name}/verify': { ...OPERATORS, scope: 'data' },
-  'POST /api/backups/{name}/scan': { ...OWNERS, scope: 'data', job: 'restore or rescan backups' }, // sends the key to any node
-  'POST /api/backups/{name}/restore': { ...OWNERS, scope: 'data', job: 'restore a backup' },
+  'POST /api/backups/{name}/run': { ...OPERATORS, check: 'data' },
+  'POST /api/backups/{name}/verify': { ...OPERATORS, check: 'data' },
+  'POST /api/backups/{name}/scan': { ...OWNERS, check: 'data', job: 'restore or rescan backups' }, // sends the key to any node
+  'POST /api/backups/{name}/restore': { ...OWNERS, check: 'data', job: 'restore a backup' },
   'POST /api/backups/{name}/key': ADMINS,
-  'GET /api/volumes': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] }, // reads the disks of all nodes
-  'GET /api/data': { ...OPERATORS, scope: 'handler' }, // reads the disks of all nodes
-  'POST /api/data/{service}/{id}/restore': { ...OWNERS, scope: 'data', job: 'restore unused data' },
-  'POST /api/deployments/{service}/data/keep/plan': { ...OPERATORS, scope: 'service', job: 'move data into volumes' },
-  'POST /api/deployments/{service}/data/keep': { ...OPERATORS, scope: 'service', job: 'move data into volumes' }, // deletes nothing
+  'GET /api/volumes': { ...OPERATORS, check: 'handler', tokens: ['deploy'] }, // reads the disks of all nodes
+  'GET /api/data': { ...OPERATORS, check: 'handler' }, // reads the disks of all nodes
+  'POST /api/data/{service}/{id}/restore': { ...OWNERS, check: 'data', job: 'restore unused data' },
+  'POST /api/deployments/{service}/data/keep/plan': { ...OPERATORS, check: 'service', job: 'move data into volumes' },
+  'POST /api/deployments/{service}/data/keep': { ...OPERATORS, check: 'service', job: 'move data into volumes' }, // deletes nothing
   'DELETE /api/data/{service}/{id}': ADMINS,
-  'GET /api/deployments/{service}/rollback': { ...OPERATORS, scope: 'service', tokens: ['deploy'] }, // shows the values of variables
-  'POST /api/deployments/{service}/rollback': { ...OPERATORS, scope: 'service', tokens: ['deploy'] },
-  'POST /api/deployments/{service}/start': { ...OPERATORS, scope: 'service' },
-  'POST /api/deployments/{service}/stop': { ...OPERATORS, scope: 'service' },
-  'POST /api/deployments/{service}/restart': { ...OPERATORS, scope: 'service' },
+  'GET /api/deployments/{service}/rollback': { ...OPERATORS, check: 'service', tokens: ['deploy'] }, // shows the values of variables
+  'POST /api/deployments/{service}/rollback': { ...OPERATORS, check: 'service', tokens: ['deploy'] },
+  'POST /api/deployments/{service}/start': { ...OPERATORS, check: 'service' },
+  'POST /api/deployments/{service}/stop': { ...OPERATORS, check: 'service' },
+  'POST /api/deployments/{service}/restart': { ...OPERATORS, check: 'service' },
   'DELETE /api/deployments/{service}': ADMINS,
-  'GET /api/projects': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
-  'POST /api/projects': { ...OPERATORS, scope: 'handler' },
-  'GET /api/projects/{project}': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
-  'GET /api/projects/{project}/variables': { ...VIEWERS, scope: 'project', tokens: ['agent'] }, // values only for operators
-  'POST /api/projects/{project}/variables': { ...OPERATORS, scope: 'project' },
-  'GET /api/projects/{project}/limits': { ...VIEWERS, scope: 'project' },
+  'GET /api/projects': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
+  'POST /api/projects': { ...OPERATORS, check: 'handler' },
+  'GET /api/projects/{project}': { ...VIEWERS, check: 'project', tokens: ['agent'] },
+  'GET /api/projects/{project}/variables': { ...VIEWERS, check: 'project', tokens: ['agent'] }, // values only for operators
+  'POST /api/projects/{project}/variables': { ...OPERATORS, check: 'project' },
+  'GET /api/projects/{project}/limits': { ...VIEWERS, check: 'project' },
   'POST /api/projects/{project}/limits': ADMINS,
-  'GET /api/projects/{project}/access': { ...VIEWERS, scope: 'project' },
+  'GET /api/projects/{project}/access': { ...VIEWERS, check: 'project' },
   'POST /api/projects/{project}/access': ADMINS,
-  'GET /api/data-safety': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'POST /api/projects/{project}/copies': { ...OPERATORS, scope: 'project', job: 'add copies of data' },
-  'GET /api/projects/{project}/loss': { ...VIEWERS, scope: 'project' },
-  'GET /api/projects/{project}/definitions': { ...OPERATORS, scope: 'project' }, // may contain variables
-  'GET /api/projects/{project}/rehearsal': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // may contain variables
-  'POST /api/projects/{project}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'PUT /api/projects/{project}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'DELETE /api/projects/{project}': { ...OWNERS, scope: 'project', job: 'remove a project' },
-  'GET /api/projects/{project}/deletion': { ...OWNERS, scope: 'project', job: 'delete a project' },
-  'POST /api/projects/{project}/deletion': { ...OWNERS, scope: 'project', job: 'delete a project' },
-  'GET /api/projects/{project}/revisions': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
-  'GET /api/projects/{project}/revisions/{revision}/builds': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
-  'GET /api/projects/{project}/revisions/{revision}/trial': { ...VIEWERS, scope: 'project', tokens: ['agent'] },
-  'GET /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
-  'POST /api/projects/{project}/rollback': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
-  'GET /api/projects/{project}/migrate': { ...OPERATORS, scope: 'project' },
-  'POST /api/projects/{project}/migrate': { ...OPERATORS, scope: 'project' },
-  'GET /api/projects/{project}/host-comparison': { ...OPERATORS, scope: 'project' },
-  'GET /api/projects/{project}/undo': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
-  'POST /api/projects/{project}/undo': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
-  'GET /api/outdated': { ...VIEWERS, scope: 'handler', tokens: ['agent'] },
-  'POST /api/outdated': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] }, // contacts registries
-  'POST /api/projects/{project}/update/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
-  'POST /api/projects/{project}/update': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'agent'] },
-  'POST /api/projects/{project}/stop': { ...OPERATORS, scope: 'project' },
-  'POST /api/projects/{project}/start': { ...OPERATORS, scope: 'project' },
-  'POST /api/projects/{project}/restart': { ...OPERATORS, scope: 'project' },
-  'POST /api/projects/{project}/move': { ...OPERATORS, scope: 'project' },
-  'POST /api/projects/{project}/database-form': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'POST /api/projects/{project}/bucket-form': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'GET /api/database-versions': { ...VIEWERS, scope: 'shared', tokens: ['agent'] },
-  'GET /api/databases/{service}': { ...VIEWERS, scope: 'service' },
-  'GET /api/databases/{service}/activity': { ...VIEWERS, scope: 'service', tokens: ['agent'] }, // without values
-  'DELETE /api/databases/{service}/sessions/{session}': { ...OPERATORS, scope: 'service' },
-  'POST /api/databases/{service}/url': { ...OPERATORS, scope: 'service' }, // shows the password, as a command could
-  'POST /api/databases/{service}/shell': { ...OPERATORS, scope: 'service' },
-  'POST /api/databases/{service}/reindex': { ...OPERATORS, scope: 'service' },
-  'POST /api/databases/{service}/rotate': { ...OPERATORS, scope: 'service' },
-  'POST /api/databases/{service}/switchover': { ...OPERATORS, scope: 'service' },
-  'POST /api/databases/{service}/rebuild': { ...OPERATORS, scope: 'service' },
+  'GET /api/data-safety': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'POST /api/projects/{project}/copies': { ...OPERATORS, check: 'project', job: 'add copies of data' },
+  'GET /api/projects/{project}/loss': { ...VIEWERS, check: 'project' },
+  'GET /api/projects/{project}/definitions': { ...OPERATORS, check: 'project' }, // may contain variables
+  'GET /api/projects/{project}/rehearsal': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] }, // may contain variables
+  'POST /api/projects/{project}/plan': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'PUT /api/projects/{project}': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'DELETE /api/projects/{project}': { ...OWNERS, check: 'project', job: 'remove a project' },
+  'GET /api/projects/{project}/deletion': { ...OWNERS, check: 'project', job: 'delete a project' },
+  'POST /api/projects/{project}/deletion': { ...OWNERS, check: 'project', job: 'delete a project' },
+  'GET /api/projects/{project}/revisions': { ...VIEWERS, check: 'project', tokens: ['agent'] },
+  'GET /api/projects/{project}/revisions/{revision}/builds': { ...VIEWERS, check: 'project', tokens: ['agent'] },
+  'GET /api/projects/{project}/revisions/{revision}/trial': { ...VIEWERS, check: 'project', tokens: ['agent'] },
+  'GET /api/projects/{project}/rollback': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
+  'POST /api/projects/{project}/rollback': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] },
+  'GET /api/projects/{project}/migrate': { ...OPERATORS, check: 'project' },
+  'POST /api/projects/{project}/migrate': { ...OPERATORS, check: 'project' },
+  'GET /api/projects/{project}/host-comparison': { ...OPERATORS, check: 'project' },
+  'GET /api/projects/{project}/undo': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] }, // shows the values of variables
+  'POST /api/projects/{project}/undo': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] },
+  'GET /api/outdated': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
+  'POST /api/outdated': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] }, // contacts registries
+  'POST /api/projects/{project}/update/plan': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] },
+  'POST /api/projects/{project}/update': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] },
+  'POST /api/projects/{project}/stop': { ...OPERATORS, check: 'project' },
+  'POST /api/projects/{project}/start': { ...OPERATORS, check: 'project' },
+  'POST /api/projects/{project}/restart': { ...OPERATORS, check: 'project' },
+  'POST /api/projects/{project}/move': { ...OPERATORS, check: 'project' },
+  'POST /api/projects/{project}/database-form': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'POST /api/projects/{project}/bucket-form': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/database-versions': { ...VIEWERS, check: 'shared', tokens: ['agent'] },
+  'GET /api/databases/{service}': { ...VIEWERS, check: 'service' },
+  'GET /api/databases/{service}/activity': { ...VIEWERS, check: 'service', tokens: ['agent'] }, // without values
+  'DELETE /api/databases/{service}/sessions/{session}': { ...OPERATORS, check: 'service' },
+  'POST /api/databases/{service}/url': { ...OPERATORS, check: 'service' }, // shows the password, as a command could
+  'POST /api/databases/{service}/shell': { ...OPERATORS, check: 'service' },
+  'POST /api/databases/{service}/reindex': { ...OPERATORS, check: 'service' },
+  'POST /api/databases/{service}/rotate': { ...OPERATORS, check: 'service' },
+  'POST /api/databases/{service}/switchover': { ...OPERATORS, check: 'service' },
+  'POST /api/databases/{service}/rebuild': { ...OPERATORS, check: 'service' },
   'POST /api/databases/{service}/failover': ADMINS, // may lose commits
-  'POST /api/databases/{service}/export': { ...OWNERS, scope: 'service', job: 'export a database' },
-  'POST /api/databases/{service}/import': { ...OWNERS, scope: 'service', job: 'import a database' },
-  'POST /api/buckets/{service}/rebuild': { ...OPERATORS, scope: 'service' },
+  'POST /api/databases/{service}/export': { ...OWNERS, check: 'service', job: 'export a database' },
+  'POST /api/databases/{service}/import': { ...OWNERS, check: 'service', job: 'import a database' },
+  'POST /api/buckets/{service}/rebuild': { ...OPERATORS, check: 'service' },
   'POST /api/buckets/{service}/recover': ADMINS, // may lose objects
-  'GET /api/previews': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/previews': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
   'PUT /api/previews/{project}': ADMINS, // may hand out another project's data
   'DELETE /api/previews/{project}': ADMINS,
-  'DELETE /api/previews/{project}/{name}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'GET /api/previews/{project}/{name}/site': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'POST /api/previews/{project}/{name}/examine': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'POST /api/previews/{project}/{name}/restart': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'GET /api/proposals': { ...VIEWERS, scope: 'handler', tokens: ['agent'] }, // values only for operators
-  'POST /api/proposals/{project}/{id}/approve': { ...OPERATORS, scope: 'project' }, // never a service account
-  'DELETE /api/proposals/{project}/{id}': { ...OPERATORS, scope: 'project' },
-  'GET /api/repos': { ...OPERATORS, scope: 'handler' },
-  'POST /api/repos': { ...OWNERS, scope: 'handler' },
-  'DELETE /api/repos/{name}': { ...OWNERS, scope: 'project' },
-  'POST /api/repos/{name}/deploy': { ...OPERATORS, scope: 'project' },
-  'POST /api/repos/{name}/approve': { ...OPERATORS, scope: 'project' },
-  'GET /api/repos/{name}/log': { ...OPERATORS, scope: 'project' }, // shows the values of variables
+  'DELETE /api/previews/{project}/{name}': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/previews/{project}/{name}/site': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'POST /api/previews/{project}/{name}/examine': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'POST /api/previews/{project}/{name}/restart': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/proposals': { ...VIEWERS, check: 'handler', tokens: ['agent'] }, // values only for operators
+  'POST /api/proposals/{project}/{id}/approve': { ...OPERATORS, check: 'project' }, // never a service account
+  'DELETE /api/proposals/{project}/{id}': { ...OPERATORS, check: 'project' },
+  'GET /api/repos': { ...OPERATORS, check: 'handler' },
+  'POST /api/repos': { ...OWNERS, check: 'handler' },
+  'DELETE /api/repos/{name}': { ...OWNERS, check: 'project' },
+  'POST /api/repos/{name}/deploy': { ...OPERATORS, check: 'project' },
+  'POST /api/repos/{name}/approve': { ...OPERATORS, check: 'project' },
+  'GET /api/repos/{name}/log': { ...OPERATORS, check: 'project' }, // shows the values of variables
   'POST /api/repos/{name}/file': ADMINS,
-  'GET /api/repos/{name}/file': { ...OPERATORS, scope: 'project' }, // shows the values of variables
-  'PUT /api/repos/{name}/file': { ...OPERATORS, scope: 'project' },
-  'POST /api/repos/{name}/discard': { ...OPERATORS, scope: 'project' },
+  'GET /api/repos/{name}/file': { ...OPERATORS, check: 'project' }, // shows the values of variables
+  'PUT /api/repos/{name}/file': { ...OPERATORS, check: 'project' },
+  'POST /api/repos/{name}/discard': { ...OPERATORS, check: 'project' },
   'POST /api/repos/{name}/webhook': 'open', // the signature is in a header
   'GET /api/node-check': VIEWERS,
-  'GET /api/operations': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
-  'GET /api/operations/{id}': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
-  'POST /api/operations/{id}/cancel': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] }, // some kinds only for admins
+  'GET /api/operations': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
+  'GET /api/operations/{id}': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
+  'POST /api/operations/{id}/cancel': { ...OPERATORS, check: 'handler', tokens: ['deploy'] }, // some kinds only for admins
   'POST /api/nodes/{id}/drain': OPERATORS,
   'POST /api/nodes/{id}/undrain': OPERATORS,
-  'POST /api/dashboard/control-service': { ...OPERATORS, scope: 'handler' },
-  'GET /api/dashboard/metrics': { ...VIEWERS, scope: 'handler' },
-  'GET /api/dashboard/full-data': { ...VIEWERS, scope: 'handler' },
-  'GET /api/dashboard/history/{node}': { ...VIEWERS, scope: 'shared' },
-  'GET /api/dashboard/services/{service}/history': { ...VIEWERS, scope: 'service', tokens: ['agent'] },
-  'GET /api/dashboard/hosts/{host}/history': { ...VIEWERS, scope: 'host', tokens: ['agent'] },
-  'GET /api/dashboard/stats': { ...VIEWERS, scope: 'handler' },
-  'GET /ws/dashboard': { ...VIEWERS, scope: 'handler', job: 'open the dashboard' }, // rechecked while the socket is open
+  'POST /api/dashboard/control-service': { ...OPERATORS, check: 'handler' },
+  'GET /api/dashboard/metrics': { ...VIEWERS, check: 'handler' },
+  'GET /api/dashboard/full-data': { ...VIEWERS, check: 'handler' },
+  'GET /api/dashboard/history/{node}': { ...VIEWERS, check: 'shared' },
+  'GET /api/dashboard/services/{service}/history': { ...VIEWERS, check: 'service', tokens: ['agent'] },
+  'GET /api/dashboard/hosts/{host}/history': { ...VIEWERS, check: 'host', tokens: ['agent'] },
+  'GET /api/dashboard/stats': { ...VIEWERS, check: 'handler' },
+  'GET /ws/dashboard': { ...VIEWERS, check: 'handler', job: 'open the dashboard' }, // rechecked while the socket is open
   'GET /api/recovery': ADMINS,
   'POST /api/recovery/confirm': ADMINS,
-  'GET /api/artifacts': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
-  'GET /api/artifacts/{digest}': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
-  'GET /api/images': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'GET /api/layers': { ...OPERATORS, scope: 'shared', tokens: ['deploy', 'previews'] },
-  'GET /api/segments': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'POST /api/artifacts': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'PUT /api/artifacts/{digest}': { ...OPERATORS, scope: 'handler', tokens: ['deploy', 'previews'] },
-  'GET /api/templates': { ...VIEWERS, scope: 'shared' },
-  'POST /api/templates/render': { ...OPERATORS, scope: 'shared' },
+  'GET /api/artifacts': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
+  'GET /api/artifacts/{digest}': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
+  'GET /api/images': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/layers': { ...OPERATORS, check: 'shared', tokens: ['deploy', 'previews'] },
+  'GET /api/segments': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'POST /api/artifacts': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'PUT /api/artifacts/{digest}': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'previews'] },
+  'GET /api/templates': { ...VIEWERS, check: 'shared' },
+  'POST /api/templates/render': { ...OPERATORS, check: 'shared' },
   'POST /api/templates/projects': ADMINS,
   'PUT /api/templates/catalogue': ADMINS,
   'DELETE /api/templates/catalogue': ADMINS,
-  'GET /api/secrets': { ...OPERATORS, scope: 'handler' }, // names, never values
-  'PUT /api/secrets': { ...OPERATORS, scope: 'handler' },
-  'PUT /api/secrets/{name}': { ...OPERATORS, scope: 'handler' },
-  'DELETE /api/secrets/{name}': { ...OWNERS, scope: 'handler', job: 'delete a secret' },
+  'GET /api/secrets': { ...OPERATORS, check: 'handler' }, // names, never values
+  'PUT /api/secrets': { ...OPERATORS, check: 'handler' },
+  'PUT /api/secrets/{name}': { ...OPERATORS, check: 'handler' },
+  'DELETE /api/secrets/{name}': { ...OWNERS, check: 'handler', job: 'delete a secret' },
 
   // Admins decide which machines accept external requests. Operators decide which service each host routes to.
-  'GET /api/gateways': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
+  'GET /api/gateways': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
   'PUT /api/gateways/{id}': ADMINS,
   'DELETE /api/gateways/{id}': ADMINS,
-  'GET /api/zones': { ...VIEWERS, scope: 'handler' },
+  'GET /api/zones': { ...VIEWERS, check: 'handler' },
   'PUT /api/zones/{zone}': ADMINS,
   'DELETE /api/zones/{zone}': ADMINS,
   'POST /api/hosts/{host}/adopt': ADMINS,
   'POST /api/hosts/{host}/approve': ADMINS,
-  'GET /api/domain-grants': { ...VIEWERS, scope: 'handler' },
+  'GET /api/domain-grants': { ...VIEWERS, check: 'handler' },
   'PUT /api/domain-grants/{domain}/{project}': ADMINS,
   'DELETE /api/domain-grants/{domain}/{project}': ADMINS,
   'PUT /api/default-domain': ADMINS,
   'DELETE /api/default-domain': ADMINS,
-  'GET /api/hosts': { ...VIEWERS, scope: 'handler', tokens: ['previews'] },
-  'PUT /api/hosts': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] },
-  'POST /api/hosts/{host}/plan': { ...OPERATORS, scope: 'handler', tokens: ['deploy'] },
-  'DELETE /api/hosts/{host}': { ...OPERATORS, scope: 'host' },
-  'GET /api/hosts/{host}/routes': { ...VIEWERS, scope: 'host', tokens: ['agent'] },
-  'GET /api/hosts/{host}/check': { ...OPERATORS, scope: 'host' }, // contacts other machines
+  'GET /api/hosts': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
+  'PUT /api/hosts': { ...OPERATORS, check: 'handler', tokens: ['deploy'] },
+  'POST /api/hosts/{host}/plan': { ...OPERATORS, check: 'handler', tokens: ['deploy'] },
+  'DELETE /api/hosts/{host}': { ...OPERATORS, check: 'host' },
+  'GET /api/hosts/{host}/routes': { ...VIEWERS, check: 'host', tokens: ['agent'] },
+  'GET /api/hosts/{host}/check': { ...OPERATORS, check: 'host' }, // contacts other machines
   'GET /api/certificates': VIEWERS, // without keys
   'POST /api/certificates': OPERATORS,
   'DELETE /api/certificates/{name}': OPERATORS,
@@ -386,9 +386,9 @@ export function isAllowed(key: RouteKey, principal: Principal): boolean {
     if (rights && rule.tokens?.includes(rights)) return true
     if (rights === 'agent') return rule.tokens?.includes('previews') ?? false
     if (rights === 'metrics' || rights === 'previews') return false
-    if (rule.owners && rule.scope && (principal.owns ?? principal.creates)) return true
-    if (principal.isLimited && !rule.scope) return false
-    if (projects && !rule.scope) return !seesOnlyProjects(principal) && rule.roles.includes('viewer')
+    if (rule.owners && rule.check && (principal.owns ?? principal.creates)) return true
+    if (principal.isLimited && !rule.check) return false
+    if (projects && !rule.check) return !seesOnlyProjects(principal) && rule.roles.includes('viewer')
   }
   const role = accessRoleOf(principal)
   return role !== undefined && rule.roles.includes(role)

@@ -17,12 +17,12 @@ export function accessDenied(key: RouteKey, principal: Principal, summary = 'Do 
   return new RpcError('P2P_RPC_ACCESS_DENIED', message, details)
 }
 
-function whoCan({ roles, owners, scope }: RouteRule, principal: Principal): string {
+function whoCan({ roles, owners, check }: RouteRule, principal: Principal): string {
   if (!roles.includes('admin')) return 'a node'
   if (owners) return "the project's owner or an admin"
   if (!roles.includes('operator')) return 'an admin'
   const isLimited = principal.kind === 'person' && (principal.projects ?? principal.isLimited) !== undefined
-  const where = isLimited && !scope ? ' of the whole cluster' : ''
+  const where = isLimited && !check ? ' of the whole cluster' : ''
   return roles.includes('viewer') ? `a viewer, an operator or an admin${where}` : `an admin or an operator${where}`
 }
 

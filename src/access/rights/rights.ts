@@ -6,7 +6,7 @@ import type { Audience } from '../../telemetry/contract/audience.ts'
 import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import { ACCESS, type AccessRule, isAllowed, type RouteKey } from './access-table.ts'
 import { hideNames } from './hide-names.ts'
-import { projectsText, Scope } from './scope.ts'
+import { projectsText, Permit } from './permit.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import type { UserServices } from '../coordinator/user-services.ts'
 import { withoutPreview } from '../../base/services/project-index.ts'
@@ -32,7 +32,7 @@ export interface RightsNeeds {
 }
 
 /**
- * Decides what a caller may view and change within the routes that the access table allows. Each scope is computed from the current state, so
+ * Decides what a caller may view and change within the routes that the access table allows. Each permit is computed from the current state, so
  * a stream asks again for every batch. See docs/adr/0061-members.md.
  */
 export class Rights {
@@ -85,12 +85,12 @@ export class Rights {
 
   /** Whether the caller may use a route, and if a service is named, for that service. */
   may(key: RouteKey, service?: string): boolean {
-    return isAllowed(key, this.caller) && (service === undefined || this.#scopeOf(key).hasService(service))
+    return isAllowed(key, this.caller) && (service === undefined || this.#permitOf(key).hasService(service))
   }
 
   /** What the caller may view. */
-  visible(): Scope {
-    if (this.seesAll) return Scope.CLUSTER
+  visible(): Permit {
+    if (this.seesAll) return Permit.CLUSTER
     const { projects, views = [], isLimited } = this.#user ?? {}
     if (isLimited) return this.#viewOfToken()
     return projects ? this.#ofMember([...projects, ...views]) : this.own()
@@ -104,15 +104,15 @@ export class Rights {
   }
 
   /** Where the caller's role or token applies. */
-  own(): Scope {
+  own(): Permit {
     const { name = '', rights, projects } = this.#user ?? {}
     if (projects) return this.#ofMember(projects)
-    return rights === 'deploy' || rights === 'previews' ? this.#ofToken(name, rights) : Scope.CLUSTER
+    return rights === 'deploy' || rights === 'previews' ? this.#ofToken(name, rights) : Permit.CLUSTER
   }
 
   /** Where the caller may do an owner's work. */
-  owned(): Scope {
-    if (this.isAdmin) return Scope.CLUSTER
+  owned(): Permit {
+    if (this.isAdmin) return Permit.CLUSTER
     const { name = 'The caller', owns = [] } = this.#user ?? {}
     const text =
       owns.length === 0
@@ -146,49 +146,49 @@ export class Rights {
    */
   requireTarget(key: RouteKey, name: string): void {
     const rule: AccessRule = ACCESS[key]
-    if (rule === 'open' || rule.scope === undefined || rule.scope === 'shared') return
-    const scope = this.#scopeOf(key)
-    if (!scope.limits || (rule.scope === 'handler' && !this.viewsAsMember)) return
+    if (rule === 'open' || rule.check === undefined || rule.check === 'shared') return
+    const permit = this.#permitOf(key)
+    if (!permit.limits || (rule.check === 'handler' && !this.viewsAsMember)) return
     if (!this.#needs.people) throw coordinatorOnly(this.#needs.membership, 'know the projects of users')
-    if (rule.scope === 'handler' || this.has(scope, rule.scope, name)) return
-    if (!this.viewsAsMember || !key.startsWith('GET ') || this.has(this.visible(), rule.scope, name))
-      throw scope.denial(`cannot change ${name}${rule.owners ? '. Ask its owner or an admin' : ''}`)
+    if (rule.check === 'handler' || this.has(permit, rule.check, name)) return
+    if (!this.viewsAsMember || !key.startsWith('GET ') || this.has(this.visible(), rule.check, name))
+      throw permit.denial(`cannot change ${name}${rule.owners ? '. Ask its owner or an admin' : ''}`)
     const code =
       key.startsWith('GET /services/') || key.includes('/dashboard/')
         ? 'P2P_SERVICE_NOT_FOUND'
         : 'P2P_DEPLOY_UNKNOWN_SERVICE'
     throw new RpcError(
-      rule.scope === 'host' ? 'P2P_HTTP_NOT_FOUND' : code,
+      rule.check === 'host' ? 'P2P_HTTP_NOT_FOUND' : code,
       `${name} was not found. ${this.visible().limits?.text}`,
     )
   }
 
-  /** Whether everything that a name may refer to is within a scope. */
-  has(scope: Scope, kind: 'service' | 'project' | 'host' | 'data', name: string): boolean {
-    if (!scope.limits || kind === 'service') return scope.hasService(name)
-    if (kind === 'project') return scope.hasProject(name)
+  /** Whether everything that a name may refer to is within a permit. */
+  has(permit: Permit, kind: 'service' | 'project' | 'host' | 'data', name: string): boolean {
+    if (!permit.limits || kind === 'service') return permit.hasService(name)
+    if (kind === 'project') return permit.hasProject(name)
     if (kind === 'host') {
       const place = parseHost(name)
       const hosts = this.#needs.gatewayAdmin?.hosts() ?? []
       const exact = hosts.find((host) => host.name === place.name && host.path === place.path)
       const host = exact ?? new HostTable(hosts).find(place.name, encodePath(place.path))
-      return host !== undefined && scope.hasHost(host, hosts)
+      return host !== undefined && permit.hasHost(host, hosts)
     }
     const named = (this.#needs.serviceBackups?.list() ?? []).filter(
       (each) => each.name === name || each.services.includes(name),
     )
     return named.length > 0
-      ? named.every((each) => scope.hasDirectory(each))
-      : scope.hasService(name) || scope.hasProject(name)
+      ? named.every((each) => permit.hasDirectory(each))
+      : permit.hasService(name) || permit.hasProject(name)
   }
 
-  /** Returns a scope as the reader of problems and alerts. */
-  audience(scope = this.visible()): Audience {
-    const { hasService, hasProject } = scope
+  /** Returns a permit as the reader of problems and alerts. */
+  audience(permit = this.visible()): Audience {
+    const { hasService, hasProject } = permit
     return {
       hasService,
       hasProject,
-      hasHost: (host) => this.has(scope, 'host', host),
+      hasHost: (host) => this.has(permit, 'host', host),
       hide: (value) => this.withoutForeignNames(value),
     }
   }
@@ -214,8 +214,8 @@ export class Rights {
    */
   withoutForeignNames<Value>(value: Value, request?: unknown): Value {
     if (this.seesAll || !this.viewsAsMember) return value
-    const scope = this.visible()
-    const { hasService, hasProject } = scope
+    const permit = this.visible()
+    const { hasService, hasProject } = permit
     const own = new Set<string>()
     const foreign = new Set<string>()
     for (const [service, project] of this.#needs.projects?.owners() ?? []) {
@@ -223,22 +223,22 @@ export class Rights {
       if (project !== undefined) (hasProject(project) ? own : foreign).add(project)
     }
     const hosts = this.#needs.gatewayAdmin?.hosts() ?? []
-    for (const host of hosts) (scope.hasHost(host, hosts) ? own : foreign).add(host.name)
+    for (const host of hosts) (permit.hasHost(host, hosts) ? own : foreign).add(host.name)
     return hideNames(value, foreign.difference(own), request)
   }
 
-  #scopeOf(key: RouteKey): Scope {
+  #permitOf(key: RouteKey): Permit {
     const rule: AccessRule = ACCESS[key]
     if (rule !== 'open' && rule.owners) return this.owned()
     return rule === 'open' || rule.roles.includes('viewer') ? this.visible() : this.own()
   }
 
-  #ofMember(granted: readonly string[], text = `${this.#user?.name} is limited to ${projectsText(granted)}`): Scope {
+  #ofMember(granted: readonly string[], text = `${this.#user?.name} is limited to ${projectsText(granted)}`): Permit {
     const projects = [...granted, ...this.#previewsOf(granted)]
     const services = [...(this.#needs.projects?.owners() ?? [])].flatMap(([service, project = '']) =>
       projects.includes(project) ? service : [],
     )
-    return new Scope({
+    return new Permit({
       text,
       isMember: true,
       creates: this.#user?.creates === true,
@@ -249,11 +249,11 @@ export class Rights {
     })
   }
 
-  #ofToken(name: string, rights: 'deploy' | 'previews'): Scope {
+  #ofToken(name: string, rights: 'deploy' | 'previews'): Permit {
     const { people, previews, projects: store } = this.#needs
     // An account that cannot be looked up has nothing.
     const { services, projects: granted = [] } = people?.admin.limitsOf(name) ?? { services: [] }
-    if (!services) return Scope.CLUSTER
+    if (!services) return Permit.CLUSTER
     const isPreview = (project: string): boolean => previews?.list().some(({ runsAs }) => runsAs === project) ?? false
     const isRehearser = name.startsWith(REHEARSAL_ACCOUNT_PREFIX)
     const deployed = rights === 'deploy' ? granted.filter((each) => !isPreview(each)) : []
@@ -267,7 +267,7 @@ export class Rights {
         : deployed.length > 0
           ? projectsText(deployed)
           : services.join(', ')
-    return new Scope({
+    return new Permit({
       text: `Service account ${name} is limited to ${what || 'no services'}`,
       projects,
       services: [...services, ...projects.flatMap((project) => store?.get(project)?.services ?? [])],
@@ -277,7 +277,7 @@ export class Rights {
   }
 
   /** A token that has each of a project's services may deploy that project, so it views the project too. */
-  #viewOfToken(): Scope {
+  #viewOfToken(): Permit {
     const own = this.own()
     if (!own.limits) return own
 
@@ -287,7 +287,7 @@ export class Rights {
     const ofMember = this.#ofMember([...new Set([...own.limits.projects, ...whole])]).limits
 
     const services = [...new Set([...own.limits.services, ...(ofMember?.services ?? [])])]
-    return new Scope({ ...own.limits, ...ofMember, text: own.limits.text, isMember: false, services })
+    return new Permit({ ...own.limits, ...ofMember, text: own.limits.text, isMember: false, services })
   }
 
   /** @param only the name of one preview */

@@ -7,7 +7,7 @@ import { clusterNodes } from './node-view.ts'
 import { addJitter, waitForChange } from '../server/long-poll.ts'
 import { INDEX_HEADER, WATCH_QUERY } from '../server/watch-query.ts'
 import { routesOf } from '../server/routes.ts'
-import { sourcesFor } from '../../access/rights/scoped-sources.ts'
+import { sourcesFor } from '../../access/rights/visible-sources.ts'
 import { nodeStatus } from './node-status.ts'
 
 /** Routes for the cluster's nodes and this node's status. */

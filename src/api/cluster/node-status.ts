@@ -5,7 +5,7 @@ import { DATA_REMINDERS, isAdvisory } from '../../telemetry/contract/advisories.
 import type { Problem, ProblemList } from '../../telemetry/contract/problem.ts'
 import type { RouteNeeds, NodeFacts } from '../http-needs.ts'
 import { memberCounts } from './node-view.ts'
-import { sourcesFor } from '../../access/rights/scoped-sources.ts'
+import { sourcesFor } from '../../access/rights/visible-sources.ts'
 import type { Rights } from '../../access/rights/rights.ts'
 import type { ApiNodeStatus } from '../types.ts'
 

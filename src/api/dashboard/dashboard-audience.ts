@@ -10,7 +10,7 @@ import { DashboardState } from './dashboard-state.ts'
 import { EventFeed } from './event-feed.ts'
 import { LogFeed } from './log-feed.ts'
 import { TextMessage } from './text-message.ts'
-import type { Sources } from '../../access/rights/scoped-sources.ts'
+import type { Sources } from '../../access/rights/visible-sources.ts'
 
 const UPDATE_EVERY_MS = 4_000
 /** Each client is pinged once per this many updates, to check that it is still connected. */

@@ -10,7 +10,7 @@ import { HISTORY_POINTS_DEFAULT, type HistoryPoint } from '../../telemetry/contr
 import type { RouteNeeds } from '../http-needs.ts'
 import { routesOf } from '../server/routes.ts'
 import { GRAPH } from './requests.ts'
-import { sourcesFor } from '../../access/rights/scoped-sources.ts'
+import { sourcesFor } from '../../access/rights/visible-sources.ts'
 import type { Rights } from '../../access/rights/rights.ts'
 
 const RESOLUTION =

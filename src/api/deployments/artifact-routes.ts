@@ -11,7 +11,7 @@ import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { routesOf } from '../server/routes.ts'
 import { BEGIN_UPLOAD_BODY, IMAGES_QUERY, LAYERS_QUERY, SEGMENTS_QUERY, UPLOAD_PART_QUERY } from './requests.ts'
-import type { Scope } from '../../access/rights/scope.ts'
+import type { Permit } from '../../access/rights/permit.ts'
 import type { Rights } from '../../access/rights/rights.ts'
 import { uploaderOf } from '../../access/projects/service-rights.ts'
 
@@ -26,8 +26,8 @@ const PARAMS = z.object({ digest: DIGEST })
 export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
   const route = routesOf(app, 'artifacts')
   const uploads = coordinatorPart(needs.artifacts, needs.membership, 'store service bundles')
-  const requireOwn = (scope: Scope, service: string): void =>
-    scope.requireBundle(service, (needs.deployments?.list([service]).length ?? 0) > 0)
+  const requireOwn = (permit: Permit, service: string): void =>
+    permit.requireBundle(service, (needs.deployments?.list([service]).length ?? 0) > 0)
   const shown = (status: UploadStatus, rights: Rights) => {
     if (status.artifact) requireOwn(rights.visible(), status.artifact.service)
     return toSnakeCase(status)
@@ -130,10 +130,10 @@ export function registerArtifactRoutes(app: App, needs: RouteNeeds): void {
   // This route streams its body, so the usual size limit does not apply. The body is limited instead by the size that the client declared when
   // it started the upload.
   void app.register(async (plugin) => {
-    const scope: App = plugin.withTypeProvider<ZodTypeProvider>()
-    scope.removeAllContentTypeParsers()
-    scope.addContentTypeParser(BUNDLE_TYPE, (_request, payload, done) => done(null, payload))
-    routesOf(scope, 'artifacts')('PUT /api/artifacts/{digest}', {
+    const subApp: App = plugin.withTypeProvider<ZodTypeProvider>()
+    subApp.removeAllContentTypeParsers()
+    subApp.addContentTypeParser(BUNDLE_TYPE, (_request, payload, done) => done(null, payload))
+    routesOf(subApp, 'artifacts')('PUT /api/artifacts/{digest}', {
       operationId: 'uploadPart',
       summary: 'Upload part of a bundle; the bundle is verified after the last part',
       description: `Send the body as \`${BUNDLE_TYPE}\`. If the connection drops, the bytes received so far are kept, so you can query the offset and resume. Once all bytes are uploaded, sending an empty part verifies the bundle again.`,

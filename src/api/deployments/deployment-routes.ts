@@ -40,7 +40,7 @@ import {
   START_QUERY,
 } from './requests.ts'
 import type { Rights } from '../../access/rights/rights.ts'
-import { hostScope } from '../../access/hosts/host-rights.ts'
+import { hostPermit } from '../../access/hosts/host-rights.ts'
 import { hostPlanNeeds } from '../../access/hosts/deploy-hosts.ts'
 import { rightsOver } from '../../access/projects/service-rights.ts'
 
@@ -299,7 +299,7 @@ function registerChangeRoutes(app: App, needs: RouteNeeds, apiFor: (service: str
       const { rollout } = apiFor(service).get(service)
       const admin = coordinatorPart(needs.gatewayAdmin, needs.membership, 'manage gateways and hosts')()
       const operations = coordinatorPart(needs.operations, needs.membership, 'manage deployments')()
-      const context = { needs, admin, rights, scope: hostScope(needs, rights) }
+      const context = { needs, admin, rights, permit: hostPermit(needs, rights) }
       const routes = hosts.map((each) => ({ ...each, service }))
       const steps = await planServiceHosts(hostPlanNeeds(context), routes, rollout?.fromVersion === undefined)
       request.actNote = hosts.map(({ host }) => host).join(', ')

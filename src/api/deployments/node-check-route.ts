@@ -22,9 +22,9 @@ export function registerNodeCheckRoute(app: App, needs: RouteNeeds): void {
     summary: 'List the copies, possible losses and tested restores of all data',
     response: { 200: DATA_SAFETY_LIST },
     handler: async ({ rights }) => {
-      const scope = rights.visible()
+      const permit = rights.visible()
       const isVisible = (data: DataSafety): boolean =>
-        data.kind === 'tasks' ? scope.hasProject(data.project ?? '') : scope.hasDirectory(data)
+        data.kind === 'tasks' ? permit.hasProject(data.project ?? '') : permit.hasDirectory(data)
       return { data: check().dataSafety().filter(isVisible) }
     },
   })

@@ -28,16 +28,16 @@ export function registerPreviewRoutes(app: App, needs: RouteNeeds): void {
     summary: 'List previews, and the settings of the projects that may have them',
     response: { 200: PREVIEWS },
     handler: async ({ rights }) => {
-      const scope = rights.visible()
+      const permit = rights.visible()
       const settings = previews()
         .settings()
-        .filter(({ project }) => scope.hasPreviewsOf(project))
+        .filter(({ project }) => permit.hasPreviewsOf(project))
       return toSnakeCase({
         previews: previews()
           .list()
-          .filter(({ runsAs }) => scope.hasProject(runsAs)),
+          .filter(({ runsAs }) => permit.hasProject(runsAs)),
         settings: settings.map((each) =>
-          each.seed === undefined || !rights.viewsAsMember || scope.hasProject(each.seed)
+          each.seed === undefined || !rights.viewsAsMember || permit.hasProject(each.seed)
             ? each
             : { ...each, seed: HIDDEN },
         ),

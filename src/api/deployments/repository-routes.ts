@@ -19,7 +19,7 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { noBody } from '../server/response-schemas.ts'
 import { routesOf } from '../server/routes.ts'
-import type { Scope } from '../../access/rights/scope.ts'
+import type { Permit } from '../../access/rights/permit.ts'
 import {
   ownersProject,
   requireBranch,
@@ -35,8 +35,8 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
   const route = routesOf(app, 'deployments')
   const repositories = coordinatorPart(needs.repositories, needs.membership, 'watch repositories')
 
-  function shown(repository: RepositoryStatus, scope: Scope) {
-    return toSnakeCase(visibleRepository(scope, repository))
+  function shown(repository: RepositoryStatus, permit: Permit) {
+    return toSnakeCase(visibleRepository(permit, repository))
   }
 
   function find(name: string): RepositoryStatus | undefined {
@@ -50,12 +50,12 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
     summary: 'List the connected repositories and their latest pushes',
     response: { 200: REPOSITORIES },
     handler: async ({ rights }) => {
-      const scope = rights.own()
+      const permit = rights.own()
       const own = repositories()
         .list()
-        .filter(({ name }) => scope.hasProject(name))
+        .filter(({ name }) => permit.hasProject(name))
       return {
-        repositories: own.map((repository) => shown(repository, scope)),
+        repositories: own.map((repository) => shown(repository, permit)),
         database_versions: needs.databases?.suggestedVersions(),
       }
     },
@@ -176,10 +176,10 @@ export function registerRepositoryRoutes(app: App, needs: RouteNeeds): void {
   })
 
   // The signature covers the bytes of the body, so this route reads them itself.
-  void app.register(async (scope: App) => {
-    scope.removeAllContentTypeParsers()
-    scope.addContentTypeParser('*', (_request, _payload, done) => done(null))
-    routesOf(scope, 'deployments')('POST /api/repos/{name}/webhook', {
+  void app.register(async (subApp: App) => {
+    subApp.removeAllContentTypeParsers()
+    subApp.addContentTypeParser('*', (_request, _payload, done) => done(null))
+    routesOf(subApp, 'deployments')('POST /api/repos/{name}/webhook', {
       operationId: 'notifyRepository',
       summary: 'Make the leader check a repository now',
       description:

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { projectRequests } from '../../access/projects/project-requests.ts'
 import type { Rights } from '../../access/rights/rights.ts'
-import type { Scope } from '../../access/rights/scope.ts'
+import type { Permit } from '../../access/rights/permit.ts'
 import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import { toCamelCase, toSnakeCase } from '../../base/json/field-names.ts'
 import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
@@ -12,7 +12,7 @@ import {
   UPDATE_PLAN,
   UPDATE_REQUEST,
   type Updates,
-  type UpdateScope,
+  type UpdateFilter,
 } from '../../updates/contract/updates.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import type { App } from '../server/fastify-app.ts'
@@ -27,11 +27,11 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
   const cluster = coordinatorPart(needs.updates, needs.membership, 'manage projects')
   const { known, rightsOf, updateOf, shownPlan, deploy } = projectRequests(needs)
 
-  function scopeOf(
+  function filterOf(
     { project, nodes }: z.infer<typeof OUTDATED_QUERY>,
     rights: Rights,
-    { hasService, limits }: Scope,
-  ): UpdateScope {
+    { hasService, limits }: Permit,
+  ): UpdateFilter {
     if (project !== undefined) known(project, rights)
     return { project, hasService, hasNodes: nodes === 'true' && !limits }
   }
@@ -51,7 +51,7 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
     operationId: 'listOutdated',
     summary: 'List images and runtimes, and whether they had a newer build at the last check',
     handler: async ({ query, rights }) =>
-      toSnakeCase({ items: await cluster().list(scopeOf(query, rights, rights.visible())) }),
+      toSnakeCase({ items: await cluster().list(filterOf(query, rights, rights.visible())) }),
   })
 
   route('POST /api/outdated', {
@@ -61,11 +61,11 @@ export function registerUpdateRoutes(app: App, needs: RouteNeeds): void {
     description: 'It checks and lists only the services that the caller may change.',
     handler: async ({ query, rights }) => {
       const own = rights.own()
-      const scope = scopeOf(query, rights, own)
+      const filter = filterOf(query, rights, own)
       if (query.project !== undefined) rightsOf(query.project, rights)
 
-      await cluster().check(scope, !own.limits)
-      return toSnakeCase({ items: await cluster().list(scope) })
+      await cluster().check(filter, !own.limits)
+      return toSnakeCase({ items: await cluster().list(filter) })
     },
   })
 

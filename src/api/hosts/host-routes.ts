@@ -27,7 +27,7 @@ import {
   inheritedRules,
   requireKeptRules,
 } from '../../gateway/hosts/index.ts'
-import { hostScope } from '../../access/hosts/host-rights.ts'
+import { hostPermit } from '../../access/hosts/host-rights.ts'
 import {
   DEFAULT_DOMAIN,
   GATEWAY,
@@ -66,9 +66,9 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
       const stats = new Map(needs.dashboard?.hosts().map((each) => [each.host, each]))
       const hosts = admin.hosts()
       const table = new HostTable(hosts)
-      const scope = rights.visible()
+      const permit = rights.visible()
       const dns = dnsViews(needs)
-      const shown = hosts.filter((host) => scope.hasHost(host, hosts))
+      const shown = hosts.filter((host) => permit.hasHost(host, hosts))
       return {
         hosts: shown.map((host) => ({
           ...hostView(admin, host, table),
@@ -115,9 +115,9 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ body: { service: named, move, force, ...request }, rights }) => {
       const service = named === undefined ? undefined : permittedTarget(needs, rights, named)
       const admin = gatewayAdmin()
-      const permit = (): Promise<HostChange> =>
-        permittedChange({ needs, admin, rights, scope: hostScope(needs, rights) }, { ...request, service })
-      let change = await permit()
+      const permitted = (): Promise<HostChange> =>
+        permittedChange({ needs, admin, rights, permit: hostPermit(needs, rights) }, { ...request, service })
+      let change = await permitted()
       requireKnownPort(needs, admin.hosts(), change)
 
       if (!force) {
@@ -127,7 +127,7 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
         if (problem)
           throw new RpcError('P2P_DEPLOY_REFUSED', `${problem}. To route it anyway, run p2p hosts set with --force`)
         // The host may have changed hands during the checks.
-        change = await permit()
+        change = await permitted()
       }
 
       const set = await admin.setHost(change, { move })
@@ -147,7 +147,10 @@ export function registerHostRoutes(app: App, needs: RouteNeeds): void {
     },
     handler: async ({ params: { host }, body, rights }, reply) => {
       const admin = gatewayAdmin()
-      const change = await permittedChange({ needs, admin, rights, scope: hostScope(needs, rights) }, { host, ...body })
+      const change = await permittedChange(
+        { needs, admin, rights, permit: hostPermit(needs, rights) },
+        { host, ...body },
+      )
       await admin.setHost(change, { dryRun: true })
       requireKeptRules(admin.hosts(), [{ ...body, host: formatHost(change) }])
       return reply.code(204).send(undefined)

@@ -21,9 +21,9 @@ export function registerZoneRoutes(app: App, needs: RouteNeeds): void {
     handler: async ({ rights }) => {
       const all = zones().list()
       if (rights.seesAll) return { zones: all }
-      const scope = rights.visible()
+      const permit = rights.visible()
       const hosts = needs.gatewayAdmin?.hosts() ?? []
-      const own = hosts.flatMap((host) => (scope.hasHost(host, hosts) ? host.name : []))
+      const own = hosts.flatMap((host) => (permit.hasHost(host, hosts) ? host.name : []))
       const trimmed = all.map((zone) => ({ ...zone, names: zone.names.filter(({ name }) => own.includes(name)) }))
       return { zones: trimmed.filter(({ names }) => names.length > 0) }
     },

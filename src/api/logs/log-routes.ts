@@ -23,7 +23,7 @@ import {
 import { bodyOf } from '../server/response-schemas.ts'
 import { routesOf } from '../server/routes.ts'
 import { FOLLOW_LOGS_QUERY } from './requests.ts'
-import { sourcesFor } from '../../access/rights/scoped-sources.ts'
+import { sourcesFor } from '../../access/rights/visible-sources.ts'
 
 /** Timeouts for calls to a log collector. Deleting many lines takes longer. */
 const RESPONSE_MS_MAX = 10_000

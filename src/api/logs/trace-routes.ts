@@ -1,5 +1,5 @@
 import type { FastifyRequest } from 'fastify'
-import { sourcesFor } from '../../access/rights/scoped-sources.ts'
+import { sourcesFor } from '../../access/rights/visible-sources.ts'
 import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import {
   FLOWS,

@@ -30,7 +30,7 @@ import { coordinatorPart } from '../../base/cluster/coordinator-only.ts'
 import type { App } from '../server/fastify-app.ts'
 import { noBody } from '../server/response-schemas.ts'
 import { routesOf } from '../server/routes.ts'
-import type { Scope } from '../../access/rights/scope.ts'
+import type { Permit } from '../../access/rights/permit.ts'
 import { restoreLimit } from '../../access/projects/service-rights.ts'
 
 const PARAMS = z.object({ name: SERVICE_NAME })
@@ -46,10 +46,10 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
   const route = routesOf(app, 'deployments')
   const api = coordinatorPart(needs.serviceBackups, needs.membership, 'manage service backups')
   const restores = coordinatorPart(needs.operations, needs.membership, 'restore service backups')
-  const listed = (scope: Scope) =>
+  const listed = (permit: Permit) =>
     api()
       .list()
-      .filter((directory) => scope.hasDirectory(directory))
+      .filter((directory) => permit.hasDirectory(directory))
 
   route('GET /api/backups', {
     operationId: 'listServiceBackups',

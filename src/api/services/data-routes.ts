@@ -153,8 +153,8 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
     response: { 200: VOLUMES },
     handler: async ({ rights }) => {
       const listed = await api().copies.listAll()
-      const scope = rights.own()
-      const directories = listed.directories.filter((each) => scope.hasDirectory({ ...each, name: each.directory }))
+      const permit = rights.own()
+      const directories = listed.directories.filter((each) => permit.hasDirectory({ ...each, name: each.directory }))
       return { ...listed, directories }
     },
   })
@@ -164,10 +164,10 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
     querystring: UNUSED_DATA_QUERY,
     response: { 200: UNUSED_DATA_LIST },
     handler: async ({ query, rights }) => {
-      const scope = rights.own()
-      const isOwn = (name: string): boolean => rights.has(scope, 'data', name)
+      const permit = rights.own()
+      const isOwn = (name: string): boolean => rights.has(permit, 'data', name)
       if (query.service !== undefined && !isOwn(query.service))
-        throw scope.denial(`cannot list the data of ${query.service}`)
+        throw permit.denial(`cannot list the data of ${query.service}`)
       const listed = await (query.service === undefined ? api().copies.list() : api().copies.listFor(query.service))
       return { ...listed, copies: listed.copies.filter(({ service }) => isOwn(service)) }
     },

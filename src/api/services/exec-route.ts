@@ -59,10 +59,10 @@ export function registerExecRoute(app: App, needs: RouteNeeds): void {
 
   // Only this route accepts a binary body.
   void app.register(async (plugin) => {
-    const scope: App = plugin.withTypeProvider<ZodTypeProvider>()
-    scope.removeAllContentTypeParsers()
-    scope.addContentTypeParser(INPUT_TYPE, { parseAs: 'buffer' }, async (_request: unknown, body: Buffer) => body)
-    routesOf(scope, 'services')('PUT /services/{name}/exec/{run}', {
+    const subApp: App = plugin.withTypeProvider<ZodTypeProvider>()
+    subApp.removeAllContentTypeParsers()
+    subApp.addContentTypeParser(INPUT_TYPE, { parseAs: 'buffer' }, async (_request: unknown, body: Buffer) => body)
+    routesOf(subApp, 'services')('PUT /services/{name}/exec/{run}', {
       bodyLimit: INPUT_PART_BYTES_MAX,
       operationId: 'giveCommandInput',
       summary: 'Send standard input or a signal to a running command',

@@ -15,7 +15,7 @@ import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { routesOf } from '../server/routes.ts'
 import { ACKNOWLEDGE_ALERT_BODY, TEST_ALERTS_BODY } from './requests.ts'
-import { sourcesFor } from '../../access/rights/scoped-sources.ts'
+import { sourcesFor } from '../../access/rights/visible-sources.ts'
 import { knownProjects } from '../../access/rights/rights.ts'
 import { requireOwnAlerts, targetsNamed } from '../../access/projects/alert-rights.ts'
 

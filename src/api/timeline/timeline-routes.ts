@@ -19,8 +19,8 @@ import { WHY_ANSWER, WHY_KINDS } from '../../telemetry/contract/why-schemas.ts'
 import { bodyOf } from '../server/response-schemas.ts'
 import { routesOf } from '../server/routes.ts'
 import { FOLLOW_EVENTS_QUERY } from './requests.ts'
-import { sourcesFor } from '../../access/rights/scoped-sources.ts'
-import type { Scope } from '../../access/rights/scope.ts'
+import { sourcesFor } from '../../access/rights/visible-sources.ts'
+import type { Permit } from '../../access/rights/permit.ts'
 import type { Rights } from '../../access/rights/rights.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
 
@@ -80,7 +80,7 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
     response: { 200: WHY_ANSWER },
     handler: async ({ params: { kind, name }, rights }) => {
       if (!needs.why) throw coordinatorOnly(membership, 'explain the state of services, nodes and hosts')
-      const isWithin = (scope: Scope): boolean => kind === 'node' || rights.has(scope, kind, name)
+      const isWithin = (permit: Permit): boolean => kind === 'node' || rights.has(permit, kind, name)
       const visible = rights.visible()
       const mayProbe = rights.may('GET /api/hosts/{host}/check') && isWithin(rights.own())
       const requested = kind === 'host' ? parseHost(name) : undefined

@@ -10,7 +10,7 @@ import type { RouteNeeds } from '../http-needs.ts'
 import { noBody } from '../server/response-schemas.ts'
 import { routesOf } from '../server/routes.ts'
 import { ADD_USER_BODY, RESET_USER_BODY, SET_USER_ROLE_BODY } from './requests.ts'
-import { coversSilence } from '../../access/rights/scoped-sources.ts'
+import { coversSilence } from '../../access/rights/visible-sources.ts'
 import { changedGrant, requestedGrant, requireKnownProjects } from '../../access/accounts/requested-grant.ts'
 import { OwnedMembers } from '../../access/accounts/owned-members.ts'
 

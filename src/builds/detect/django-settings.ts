@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import type { CodeFile } from './app-code.ts'
 import { has, text } from './project.ts'
 import { settingsModule } from './python-apps.ts'
-import { pathInApp, type PythonScope, valueAt, valueOfName } from './python-paths.ts'
+import { pathInApp, type PythonContext, valueAt, valueOfName } from './python-paths.ts'
 
 const SQLITE_NAME = /backends\.sqlite3["'][^{}]{0,200}?["']NAME["']: */
 
@@ -13,7 +13,7 @@ export class DjangoSettings {
   /** The module for production, if manage.py names another. */
   readonly production: string | undefined
   readonly source: string
-  readonly #scope: PythonScope
+  readonly #context: PythonContext
 
   /** @param root the subfolder with manage.py */
   constructor(folder: string, root: string) {
@@ -33,7 +33,7 @@ export class DjangoSettings {
     this.project = named[0] ?? ''
     this.production = used.join('.') === named.join('.') ? undefined : used.join('.')
     this.source = files.map(([, source]) => source).join('\n')
-    this.#scope = { files, known: { BASE_DIR: root } }
+    this.#context = { files, known: { BASE_DIR: root } }
   }
 
   /** Returns the start of the last expression that a setting gets, or an empty string. */
@@ -54,14 +54,14 @@ export class DjangoSettings {
 
   /** Returns the value of a setting that is a string or a path. */
   textOf(setting: string): string | undefined {
-    return valueOfName(this.#scope, setting)
+    return valueOfName(this.#context, setting)
   }
 
   /** Returns the path of its SQLite database in the app's folder. */
   sqliteFile(): string | undefined {
-    for (const file of this.#scope.files.toReversed()) {
+    for (const file of this.#context.files.toReversed()) {
       const match = SQLITE_NAME.exec(file[1])
-      if (match) return pathInApp(valueAt(this.#scope, file, match.index + match[0].length))
+      if (match) return pathInApp(valueAt(this.#context, file, match.index + match[0].length))
     }
     return undefined
   }

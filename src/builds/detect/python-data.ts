@@ -1,7 +1,7 @@
 /* Finds where a Python app without Django saves its data. For Flask, the build checks these guesses by asking the app. */
 import { posix } from 'node:path'
 import type { CodeFile } from './app-code.ts'
-import { pathInApp, type PythonScope, valueAt } from './python-paths.ts'
+import { pathInApp, type PythonContext, valueAt } from './python-paths.ts'
 
 const PLACES_MAX = 4
 const MATCHES_PER_FILE_MAX = 32
@@ -55,9 +55,9 @@ function packageParent(file: string, files: readonly CodeFile[]): string {
   return isPackage ? packageParent(folder, files) : folder
 }
 
-function valuesIn(scope: PythonScope, file: CodeFile, pattern: RegExp): string[] {
+function valuesIn(context: PythonContext, file: CodeFile, pattern: RegExp): string[] {
   const matches = [...file[1].matchAll(pattern).take(MATCHES_PER_FILE_MAX)]
-  return matches.flatMap((match) => valueAt(scope, file, match.index + match[0].length) ?? [])
+  return matches.flatMap((match) => valueAt(context, file, match.index + match[0].length) ?? [])
 }
 
 function sqlitePath(value: string, urlBase: string): string {

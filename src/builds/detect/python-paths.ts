@@ -13,20 +13,20 @@ const TOKEN = /[rf]?(?:"[^"\n]*"|'[^'\n]*')|\w+|\n|\S/g
 type Value = string | undefined
 
 /** The files in which names are looked up. Later assignments win. */
-export interface PythonScope {
+export interface PythonContext {
   files: readonly CodeFile[]
   /** The paths of names that no file assigns, relative to the app's folder. */
   known: Readonly<Record<string, string>>
 }
 
 /** Evaluates the expression that starts at an index of a file. A variable of the environment counts as unset. */
-export function valueAt(scope: PythonScope, [file, source]: CodeFile, index: number): Value {
+export function valueAt(context: PythonContext, [file, source]: CodeFile, index: number): Value {
   const expression = source.slice(index, index + EXPRESSION_CHARACTERS_MAX)
-  return new Evaluator({ ...scope, lookups: 0 }, file, expression).expression()
+  return new Evaluator({ ...context, lookups: 0 }, file, expression).expression()
 }
 
-export function valueOfName(scope: PythonScope, name: string): Value {
-  return valueAt(scope, ['', name], 0)
+export function valueOfName(context: PythonContext, name: string): Value {
+  return valueAt(context, ['', name], 0)
 }
 
 /** Returns a value as a plain path below the app's folder, or undefined if it is not one. */
@@ -36,12 +36,12 @@ export function pathInApp(value: Value): string | undefined {
 }
 
 class Evaluator {
-  readonly #scope: PythonScope & { lookups: number }
+  readonly #context: PythonContext & { lookups: number }
   readonly #file: string
   readonly #tokens: string[]
 
-  constructor(scope: PythonScope & { lookups: number }, file: string, expression: string) {
-    this.#scope = scope
+  constructor(context: PythonContext & { lookups: number }, file: string, expression: string) {
+    this.#context = context
     this.#file = file
     // These line breaks do not end a statement.
     const joined = expression.replaceAll(/\\\n|(?<=[(,])\s+|\s+(?=\)|or\b)/g, ' ')
@@ -87,7 +87,7 @@ class Evaluator {
     if (prefix !== 'f') return text
 
     const parts = text.split(/[{}]/)
-    const evaluate = (part: string): Value => new Evaluator(this.#scope, this.#file, part).expression()
+    const evaluate = (part: string): Value => new Evaluator(this.#context, this.#file, part).expression()
     return concatenate(parts.map((part, index) => (index % 2 === 0 ? part : evaluate(part))))
   }
 
@@ -104,24 +104,24 @@ class Evaluator {
   }
 
   #lookUp(name: string): Value {
-    const scope = this.#scope
+    const context = this.#context
     if (name === '__file__') return posix.join(APP_FOLDER, this.#file)
 
     const isModuleOrFunction = /^(os|path|environ)$/.test(name) || this.#tokens[0] === '('
-    if (isModuleOrFunction || !/^\w+$/.test(name) || ++scope.lookups > LOOKUPS_MAX) return undefined
+    if (isModuleOrFunction || !/^\w+$/.test(name) || ++context.lookups > LOOKUPS_MAX) return undefined
 
     const assignment = new RegExp(
       String.raw`(?:^[ \t]*${name}(?:: *[\w.]+)?|\[["']${name}["']\]) *= *(?![ =]|${name}$)`,
       'gm',
     )
-    for (const [file, source] of scope.files.toReversed()) {
+    for (const [file, source] of context.files.toReversed()) {
       const match = [...source.matchAll(assignment)].at(-1)
       if (!match) continue
 
       const start = match.index + match[0].length
-      return new Evaluator(scope, file, source.slice(start, start + EXPRESSION_CHARACTERS_MAX)).expression()
+      return new Evaluator(context, file, source.slice(start, start + EXPRESSION_CHARACTERS_MAX)).expression()
     }
-    return Object.hasOwn(scope.known, name) ? joinPaths([APP_FOLDER, scope.known[name]]) : undefined
+    return Object.hasOwn(context.known, name) ? joinPaths([APP_FOLDER, context.known[name]]) : undefined
   }
 
   #take(token: string): boolean {

@@ -5,7 +5,7 @@ import { toSnakeCase } from '../../base/json/field-names.ts'
 import type { NodeActivity } from './node-activity.ts'
 import type { NodeDatabases } from './node-databases.ts'
 import { method, requireLeader, type ServiceDefinition } from '../../service/index.ts'
-import { ACTIVITY_CALL_MS_MAX, DATABASE_ACTIVITY, END_SCOPE, ENDED_SESSION, SESSION_ID } from '../contract/activity.ts'
+import { ACTIVITY_CALL_MS_MAX, DATABASE_ACTIVITY, END_TARGET, ENDED_SESSION, SESSION_ID } from '../contract/activity.ts'
 import { DATABASE_CALL_MS_MAX, DATABASE_CALLS } from '../contract/database-schemas.ts'
 import { DATABASE_WRITES } from '../contract/writes.ts'
 
@@ -68,11 +68,11 @@ export function databaseMethods(
     end_session: method({
       ...INTERNAL,
       description: 'Ends a session of a database on this node; called by the leader',
-      params: z.strictObject({ service_name: z.string().max(63), id: SESSION_ID, scope: END_SCOPE.optional() }),
+      params: z.strictObject({ service_name: z.string().max(63), id: SESSION_ID, scope: END_TARGET.optional() }),
       result: ENDED_SESSION,
-      async handler({ service_name: service, id, scope }, { caller, signal }) {
+      async handler({ service_name: service, id, scope: target }, { caller, signal }) {
         requireLeader(caller, 'deploy_agent/end_session', 'orchestrator', membership)
-        return { was_open: await activity.endSession(service, id, signal, scope).catch(refuse(service)) }
+        return { was_open: await activity.endSession(service, id, signal, target).catch(refuse(service)) }
       },
     }),
   }

@@ -1,7 +1,7 @@
 import { messageOf } from '../../base/errors.ts'
 import { type Clock, delay, MINUTE_MS } from '../../base/time.ts'
 import type { ServiceHost, ServiceSpec } from '../../runtime/index.ts'
-import { type ActivityParts, type DatabaseActivity, type EndScope, NO_FREE_CONNECTION } from '../contract/activity.ts'
+import { type ActivityParts, type DatabaseActivity, type EndTarget, NO_FREE_CONNECTION } from '../contract/activity.ts'
 import type { ServerActivity, StatementRunner } from '../engines/engine.ts'
 import { withLibrary } from '../engines/library.ts'
 import { engineOf } from '../engines/recognition.ts'
@@ -61,9 +61,9 @@ export class NodeActivity {
     return server.readWrites(run)
   }
 
-  async endSession(service: string, id: string, signal: AbortSignal, scope?: EndScope): Promise<boolean> {
+  async endSession(service: string, id: string, signal: AbortSignal, target?: EndTarget): Promise<boolean> {
     const { server, run } = await this.#open(service, signal)
-    return server.endSession(run, id, scope)
+    return server.endSession(run, id, target)
   }
 
   #baseline(service: string, nowMs: number): Sample | undefined {

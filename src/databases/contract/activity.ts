@@ -96,10 +96,10 @@ export const DATABASE_ACTIVITY = z
   .register(SCHEMA_DOCS, { id: 'DatabaseActivity' })
 
 /** Whether to disconnect a session, or only to cancel its statement. */
-export const END_SCOPE = z.enum(['session', 'statement'])
+export const END_TARGET = z.enum(['session', 'statement'])
 export const ENDED_SESSION = z.object({ was_open: describe(z.boolean(), 'False if it had already ended') })
 
-export type EndScope = z.infer<typeof END_SCOPE>
+export type EndTarget = z.infer<typeof END_TARGET>
 export type DatabaseActivity = Internal<typeof DATABASE_ACTIVITY>
 export type ActivitySession = Internal<typeof SESSION>
 export type ActivityLock = Internal<typeof LOCK>
@@ -128,5 +128,5 @@ export interface DatabaseActivities {
    * @returns false if it had already ended
    * @throws {DeployError} P2P_DEPLOY_REFUSED for a replication or system process
    */
-  endSession(service: string, id: string, scope?: EndScope): Promise<boolean>
+  endSession(service: string, id: string, target?: EndTarget): Promise<boolean>
 }

@@ -10,7 +10,7 @@ import {
   DATABASE_ACTIVITY,
   type DatabaseActivities,
   type DatabaseActivity,
-  type EndScope,
+  type EndTarget,
 } from '../contract/activity.ts'
 import { hasActivity } from '../engines/recognition.ts'
 import { type DatabaseCallNeeds, runningWriter } from './database-calls.ts'
@@ -53,8 +53,8 @@ export class ClusterActivities implements DatabaseActivities {
     return toCamelCase(DATABASE_WRITES.parse(await this.#call(service, 'read_writes', {})))
   }
 
-  async endSession(service: string, id: string, scope: EndScope = 'session'): Promise<boolean> {
-    const result = (await this.#call(service, 'end_session', { id, scope })) as { was_open: boolean }
+  async endSession(service: string, id: string, target: EndTarget = 'session'): Promise<boolean> {
+    const result = (await this.#call(service, 'end_session', { id, scope: target })) as { was_open: boolean }
     return result.was_open
   }
 

@@ -6,7 +6,7 @@ import type { LogDamage, TaskOf, TaskResult } from '../../backups/contract/backu
 import type { ScriptFacts, ScriptRunner } from './service-script.ts'
 import type { TemporaryServer } from './temporary-server.ts'
 import type { BackupFormat, CopiedServer, Database } from '../../backups/contract/service-backups.ts'
-import type { ActivityParts, DatabaseActivity, EndScope } from '../contract/activity.ts'
+import type { ActivityParts, DatabaseActivity, EndTarget } from '../contract/activity.ts'
 import type { DumpFile } from './dump-file.ts'
 import type { DatabaseSession } from './session.ts'
 import type { ServerReplication } from './replication.ts'
@@ -173,7 +173,7 @@ export interface ServerActivity {
   ): Promise<{ activity: DatabaseActivity; counters: string | undefined }>
   readWrites(run: StatementRunner): Promise<DatabaseWrites>
   /** @returns false if the session had already ended */
-  endSession(run: StatementRunner, id: string, scope?: EndScope): Promise<boolean>
+  endSession(run: StatementRunner, id: string, target?: EndTarget): Promise<boolean>
 }
 
 export type SettingValue = string | number | boolean

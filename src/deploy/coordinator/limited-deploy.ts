@@ -40,14 +40,14 @@ export function limitRefusals(next: Deployment, context: LimitContext): DeployPl
   }
   const limits = limitsOf(rights)
   if (!limits) return refusals
-  const scope = limits.project === undefined ? limits.services.join(', ') : `the project ${limits.project}`
+  const limit = limits.project === undefined ? limits.services.join(', ') : `the project ${limits.project}`
   const actions = new Set([next, ...(fallback ? [fallback] : [])].flatMap((result) => gainedAccess(result, context)))
   for (const action of actions)
     refusals.push({
       code: 'P2P_RPC_ACCESS_DENIED',
       message: limits.isMember
-        ? `a member of ${scope} cannot ${action}: ask an admin to make this change once`
-        : `a token that is limited to ${scope} cannot ${action}: ask an operator to make this change once`,
+        ? `a member of ${limit} cannot ${action}: ask an admin to make this change once`
+        : `a token that is limited to ${limit} cannot ${action}: ask an operator to make this change once`,
       ...(context.isPush && { approver: 'operator' }),
     })
   return refusals

@@ -2,7 +2,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { ServiceEvent, ServiceEvents } from '../sdk/service-events.ts'
 import type { ServiceProxy } from '../sdk/service-proxy.ts'
 import type { ReceivedEvent, ServiceRuntime } from '../sdk/service-runtime.ts'
-import { type CallCause, callScope, currentCause } from './call-scope.ts'
+import { type CallCause, callContext, currentCause } from './call-context.ts'
 
 const USED_AFTER_ITS_CALL =
   'The "service" of a call that has ended was used during another call, so it acted for no end user. If you keep "service" between calls, use the one that each handler receives instead'
@@ -31,7 +31,7 @@ export function webService(runtime: ServiceRuntime): ServiceRuntime {
 /** Returns the events of a service as its code sees them: each handler gets a `service` that is bound to its event. */
 export function withEventServices(events: ServiceEvents, runtime: () => ServiceRuntime): ServiceRuntime['events'] {
   const received = (event: ServiceEvent): ReceivedEvent => {
-    const service = boundService(runtime(), callScope.getStore() as CallCause)
+    const service = boundService(runtime(), callContext.getStore() as CallCause)
     // Not enumerable, so that a handler that logs or forwards its event does not include the service's secrets.
     return Object.defineProperty({ ...event }, 'service', { value: service }) as ReceivedEvent
   }
@@ -114,6 +114,6 @@ class Binding implements ProxyHandler<ServiceRuntime> {
   }
 
   #run<Result>(work: () => Result): Result {
-    return callScope.run(this.#causeOf(), work)
+    return callContext.run(this.#causeOf(), work)
   }
 }

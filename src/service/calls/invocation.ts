@@ -3,7 +3,7 @@ import { Cancellation, newSpanId, type ReceivedCall, type Reply } from '../../rp
 import type { NodeId, Principal, Subject } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import { boundService } from './bound-service.ts'
-import type { CallCause } from './call-scope.ts'
+import type { CallCause } from './call-context.ts'
 import type { LocalMethod } from './dispatch/local-method.ts'
 import type { MethodGuard } from './dispatch/method-guard.ts'
 import type { PeerShare } from './dispatch/peer-shares.ts'

@@ -2,7 +2,7 @@ import { cutText } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
 import { redactFields } from '../../base/logging/log-redaction.ts'
 import type { LogFields, Logger, LogLevel } from '../../base/logging/log.ts'
-import { currentCause } from '../calls/call-scope.ts'
+import { currentCause } from '../calls/call-context.ts'
 import type { ChildReport } from './child-message.ts'
 import { toJsonValue } from '../../rpc/index.ts'
 

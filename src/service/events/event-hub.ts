@@ -21,7 +21,7 @@ import { HOPS_MAX } from '../calls/dispatch/method-dispatcher.ts'
 import type { DiallableMembership } from '../calls/routing/router.ts'
 import { partyIn, serviceOf, type ServiceScopes } from '../calls/scopes/service-scopes.ts'
 import { EVENT_METHOD } from './event-methods.ts'
-import type { InheritedEventScope } from './event-scope.ts'
+import type { InheritedCause } from './event-cause.ts'
 import { eventText } from './event-text.ts'
 import { checkTopic, matchesTopic } from './event-topic.ts'
 import { LostEvents } from './lost-events.ts'
@@ -118,7 +118,7 @@ export class EventHub {
    * @returns a promise that resolves when the event's tasks are stored. A failure is logged, so it need not be awaited
    * @throws {RpcError} P2P_RPC_INVALID_PARAMS if the topic is invalid or the data is too large or not JSON; P2P_RPC_TOO_MANY_HOPS
    */
-  publish(service: string, topic: string, data: unknown, cause: InheritedEventScope): Promise<void> {
+  publish(service: string, topic: string, data: unknown, cause: InheritedCause): Promise<void> {
     checkTopic(topic)
     if (cause.hops > HOPS_MAX) {
       const message = `Cannot publish ${topic}: more than ${HOPS_MAX} chained events and calls. Check for services that trigger each other's events in a loop`
@@ -181,7 +181,7 @@ export class EventHub {
     return { cancel: () => {} }
   }
 
-  #take(nodeId: NodeId, params: unknown, cause: InheritedEventScope): void {
+  #take(nodeId: NodeId, params: unknown, cause: InheritedCause): void {
     const received = readParams(EVENT_METHOD, params) as Record<string, unknown>
     const { topic, service, scope, balanced, queued = [], data } = received
     if (

@@ -4,7 +4,7 @@ import { readResult } from '../../rpc/index.ts'
 import type { ServiceEvent } from '../sdk/service-events.ts'
 import { checkedHandler } from './event-handler.ts'
 import type { EventHub } from './event-hub.ts'
-import { causeOf, handleFor } from './event-scope.ts'
+import { causeOf, handleFor } from './event-cause.ts'
 import type { LifecycleEvents, MethodSubscribeOptions } from './lifecycle-events.ts'
 import type { SubscriptionEnd } from './subscribers.ts'
 

@@ -7,7 +7,7 @@ import type { Random } from '../../base/random.ts'
 import { parseTraceparent } from '../../base/logging/traceparent.ts'
 import { Cancellation, newTraceId } from '../../rpc/index.ts'
 import { boundService, webService } from '../calls/bound-service.ts'
-import { type CallCause, callScope } from '../calls/call-scope.ts'
+import { type CallCause, callContext } from '../calls/call-context.ts'
 import type { ServiceRuntime } from '../sdk/service-runtime.ts'
 import type { WebHandlers } from '../sdk/web-call.ts'
 
@@ -93,9 +93,9 @@ class ServiceServer extends Server {
   override emit(event: string, ...args: unknown[]): boolean {
     if (event !== 'request' && event !== 'upgrade') return super.emit(event as 'close', ...(args as []))
     const [request, reply] = args as [IncomingMessage, ServerResponse | Duplex]
-    const visit = new RequestScope(request, this.#random)
+    const visit = new RequestCause(request, this.#random)
     reply.once('close', () => visit.end())
-    return callScope.run(visit, () => {
+    return callContext.run(visit, () => {
       if (event === 'upgrade') return super.emit(event as 'close', ...(args as []))
       const response = reply as ServerResponse
       if (this.#files?.answer(request, response)) return true
@@ -107,7 +107,7 @@ class ServiceServer extends Server {
 }
 
 /** Represents an HTTP request as the cause of the calls and events that the request triggers. */
-class RequestScope implements CallCause {
+class RequestCause implements CallCause {
   readonly traceId: string
   readonly spanId: string | undefined
   readonly isSampled: boolean | undefined
@@ -138,7 +138,7 @@ async function result(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
 ): Promise<void> {
-  const visit = callScope.getStore() as CallCause
+  const visit = callContext.getStore() as CallCause
   const { traceId } = visit
   let request: Request
   try {

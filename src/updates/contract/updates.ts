@@ -51,7 +51,7 @@ export type OutdatedItem = Internal<typeof ITEM>
 export type PulledImage = Internal<typeof PULLED_IMAGE>
 
 /** Selects what to list or check. */
-export interface UpdateScope {
+export interface UpdateFilter {
   project?: string | undefined
   hasService: (service: string) => boolean
   hasNodes: boolean
@@ -60,9 +60,9 @@ export interface UpdateScope {
 /** Finds newer builds of what the services run on; leader only. */
 export interface Updates {
   /** Compares what runs now with the results of the last checks. */
-  list(scope: UpdateScope): Promise<OutdatedItem[]>
+  list(filter: UpdateFilter): Promise<OutdatedItem[]>
   /** Asks the registries. @param mayReachPrivate whether the caller may have the leader contact private addresses */
-  check(scope: UpdateScope, mayReachPrivate: boolean): Promise<void>
+  check(filter: UpdateFilter, mayReachPrivate: boolean): Promise<void>
   /** Stores bundles that have the newer of these images. It changes nothing that runs. */
   prepare(project: string, images: readonly PulledImage[]): Promise<{ updates: ServiceUpdate[]; items: OutdatedItem[] }>
 }

@@ -11,7 +11,7 @@ import type { Deployment } from '../../deploy/contract/deployment.ts'
 import type { Orchestrator } from '../../deploy/contract/orchestrator.ts'
 import type { Projects, ServiceUpdate } from '../../deploy/contract/project.ts'
 import type { Finding } from '../../telemetry/contract/problem.ts'
-import type { OutdatedItem, PulledImage, Updates, UpdateScope } from '../contract/updates.ts'
+import type { OutdatedItem, PulledImage, Updates, UpdateFilter } from '../contract/updates.ts'
 import { compareImages, type ImageSummary, type LookupResult, type UsedImage } from '../plan/compare-images.ts'
 import { dockerItems } from './docker-items.ts'
 import { imageKey, Inventory, type InventoryNeeds, type ServiceParts, summaryOf } from './inventory.ts'
@@ -27,7 +27,7 @@ const RUNTIME_SIGNS: Partial<Record<string, RegExp>> = {
   python: /python|venv|gunicorn|uvicorn|celery|flask/,
   ruby: /ruby|bundle|rails|puma/,
 }
-const EVERYTHING: UpdateScope = { hasService: () => true, hasNodes: false }
+const EVERYTHING: UpdateFilter = { hasService: () => true, hasNodes: false }
 
 export interface UpdateNeeds extends CheckNeeds, InventoryNeeds, ReplaceNeeds {
   log: Logger
@@ -90,9 +90,9 @@ export class ClusterUpdates implements Updates, Component {
     return [...this.#findings.values()]
   }
 
-  async list(scope: UpdateScope): Promise<OutdatedItem[]> {
+  async list(filter: UpdateFilter): Promise<OutdatedItem[]> {
     const items: OutdatedItem[] = []
-    const services = await this.#services(scope)
+    const services = await this.#services(filter)
     for (const service of services) {
       const { project, service: name } = service.deployment
       const own = this.#itemsOf(service, (image) => this.#checks.image({ ...image, project }))
@@ -103,7 +103,7 @@ export class ClusterUpdates implements Updates, Component {
 
     const commands = services.map(({ command }) => command).join()
     const isUsed = (runtime: string): boolean => RUNTIME_SIGNS[runtime]?.test(commands) ?? commands.includes(runtime)
-    for (const { record, status } of scope.hasNodes ? this.#needs.membership.members() : []) {
+    for (const { record, status } of filter.hasNodes ? this.#needs.membership.members() : []) {
       if (status !== 'left') items.push(...machineItems(record, this.#checks.nodeReleases(), isUsed))
       if (status !== 'left') items.push(...dockerItems(record.nodeId, this.#needs.dockerUpdateOf?.(record.nodeId)))
       await nextTurn()
@@ -111,11 +111,11 @@ export class ClusterUpdates implements Updates, Component {
     return items
   }
 
-  async check(scope: UpdateScope, mayReachPrivate: boolean): Promise<void> {
+  async check(filter: UpdateFilter, mayReachPrivate: boolean): Promise<void> {
     const { signal } = this.#stopped
-    const services = await this.#services(scope)
+    const services = await this.#services(filter)
     const checks = [this.#checks.checkImages(imagesOf(services), mayReachPrivate, signal)]
-    if (scope.hasNodes || services.some(({ node }) => node)) checks.push(this.#checks.checkNode(signal))
+    if (filter.hasNodes || services.some(({ node }) => node)) checks.push(this.#checks.checkNode(signal))
     await Promise.all(checks)
 
     for (const { deployment } of services) if (!signal.aborted) await this.#inventory.askServer(deployment)
@@ -190,7 +190,7 @@ export class ClusterUpdates implements Updates, Component {
   }
 
   /** Previews are short-lived, and a one-off job would run again, so both are left out. */
-  async #services({ project, hasService }: UpdateScope): Promise<Service[]> {
+  async #services({ project, hasService }: UpdateFilter): Promise<Service[]> {
     const { deployments, projects, isPreviewService } = this.#needs
     const statuses = deployments.list(project === undefined ? undefined : projects.servicesOf(project))
     const services: Service[] = []

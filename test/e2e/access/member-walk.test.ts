@@ -143,7 +143,7 @@ test('a member works in their projects, and neither sees nor changes another', a
         for (const node of nodes) {
           const received = await answer(node, request)
           const label = `${request[0]} ${node.url}${request[1]}`
-          if (!rule.scope) assert.match(received, /^403 .*P2P_RPC_ACCESS_DENIED/, label)
+          if (!rule.check) assert.match(received, /^403 .*P2P_RPC_ACCESS_DENIED/, label)
           if (received.startsWith('2')) {
             assert.equal(MARKED.exec(received)?.[0], undefined, label)
             assert.ok(request[0] === 'GET' || !MARKED.test(JSON.stringify(request)), label)

@@ -85,8 +85,8 @@ export const POSTGRES_ACTIVITY: ServerActivity = {
     return { activity, counters: valueOf('counters') }
   },
 
-  async endSession(run, id, scope) {
-    const signal = scope === 'statement' ? 'pg_cancel_backend' : 'pg_terminate_backend'
+  async endSession(run, id, target) {
+    const signal = target === 'statement' ? 'pg_cancel_backend' : 'pg_terminate_backend'
     const output = await run(`\\set id ${SESSION_ID.parse(id)}\n\\set signal ${signal}\n${SQL.end}`)
     if (output.includes('protected'))
       throw new Error(`${id} is a replication or system process. Only the session of a client can be ended`)

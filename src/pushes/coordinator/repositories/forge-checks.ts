@@ -194,7 +194,7 @@ function githubChecks(workflowRuns: readonly WorkflowRun[], checkRuns: readonly 
   const direct = workflowRuns.filter(({ event }) => event !== 'schedule' && event !== 'workflow_run')
   const latest = latestOf(direct, (run) => [run.workflow_id, run.event, run.head_branch])
   const workflows = [...latest, ...chainedRuns(workflowRuns, latest.filter(testsCommit))]
-  const checks = workflows.map((run): Check => ({ ...checkOf(run), ...scopeOf(run) }))
+  const checks = workflows.map((run): Check => ({ ...checkOf(run), ...relevanceOf(run) }))
 
   for (const run of latestOf(checkRuns, ({ name, check_suite: suite }) => [name, suite?.id])) {
     const check = checkOf(run)
@@ -210,7 +210,7 @@ function testsCommit({ event, path }: WorkflowRun): boolean {
   return event === 'workflow_run' || BRANCH_EVENTS.has(event)
 }
 
-function scopeOf(run: WorkflowRun): Pick<Check, 'branch' | 'needsName'> {
+function relevanceOf(run: WorkflowRun): Pick<Check, 'branch' | 'needsName'> {
   if (BRANCH_EVENTS.has(run.event)) return { branch: run.head_branch ?? undefined }
   return testsCommit(run) ? {} : { needsName: true }
 }
@@ -242,11 +242,11 @@ function chainedRuns(runs: readonly WorkflowRun[], own: readonly WorkflowRun[]):
 
 /** Only its workflow's result shows whether a job was allowed to fail. */
 function jobOf(job: Check, workflow: WorkflowRun): Check {
-  const scoped = { ...job, ...scopeOf(workflow) }
-  if (job.state !== 'failed') return scoped
+  const ofWorkflow = { ...job, ...relevanceOf(workflow) }
+  if (job.state !== 'failed') return ofWorkflow
 
   const { state } = checkOf(workflow)
-  return { ...scoped, state: state === 'passed' ? 'ignored' : state }
+  return { ...ofWorkflow, state: state === 'passed' ? 'ignored' : state }
 }
 
 function checkOf({ name, status, conclusion }: z.infer<typeof RUN>): Check {

@@ -3,7 +3,7 @@ import { delimiter, join } from 'node:path'
 import { RpcError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import { pythonDirectory } from '../../../platform/release-files.ts'
-import { callScope } from '../../../service/calls/call-scope.ts'
+import { callContext } from '../../../service/calls/call-context.ts'
 import { type BytePipe, ChildChannel } from '../../../service/child/child-channel.ts'
 import type { LoadRequest } from '../../../service/child/child-message.ts'
 import { ChildRuntime } from '../../../service/child/child-runtime.ts'
@@ -197,7 +197,7 @@ function nodePython(): string {
 
 /** Connects two channels of this process. As over a socket, the receiver runs later, and outside the sender's call. */
 function memoryPipe(other: () => ChildChannel, gone: string): BytePipe {
-  const later = (deliver: () => void): void => void Promise.resolve().then(() => callScope.exit(deliver))
+  const later = (deliver: () => void): void => void Promise.resolve().then(() => callContext.exit(deliver))
   return {
     write(bytes, done) {
       const copy = Buffer.from(bytes)

@@ -1,6 +1,6 @@
 import { RpcError } from '../../../base/errors.ts'
 import { recordOf } from '../../../base/json/parse-json.ts'
-import { type CallCause, callScope } from '../../../service/calls/call-scope.ts'
+import { type CallCause, callContext } from '../../../service/calls/call-context.ts'
 import type { ChildChannel } from '../../../service/child/child-channel.ts'
 import { describeForPython } from './python-error.ts'
 
@@ -13,7 +13,7 @@ const SERVED_MAX = 16_384
 export interface PythonLinkNeeds {
   channel: Pick<ChildChannel, 'sendControl' | 'closed'>
   /**
-   * Handles a request or a notification of the service, in the scope of the call that it is part of.
+   * Handles a request or a notification of the service, in the context of the call that it is part of.
    * @returns the fields of the response, or a stream
    */
   serve(message: LinkMessage, signal: () => AbortSignal): Promise<LinkMessage | AsyncIterator<unknown>> | undefined
@@ -61,7 +61,7 @@ export class PythonLink {
     if (type === 'cancel') return this.#cancel(id)
 
     const cause = this.#sent.get(parent as number)?.cause ?? this.#streamCauses.get(parent as number)
-    callScope.run(cause, () => void this.#serve(message))
+    callContext.run(cause, () => void this.#serve(message))
   }
 
   async #exchange(id: number, message: LinkMessage, cause: CallCause | undefined): Promise<LinkMessage> {

@@ -6,7 +6,7 @@ import { METHOD_FAILED } from '../../../base/logging/log-error.ts'
 import type { Clock } from '../../../base/time.ts'
 import { isStream } from '../../../rpc/index.ts'
 import { OwnCallError } from '../../../service/calls/dispatch/caller-error-mapper.ts'
-import { callScope } from '../../../service/calls/call-scope.ts'
+import { callContext } from '../../../service/calls/call-context.ts'
 import type { ChildChannel } from '../../../service/child/child-channel.ts'
 import type { LoadRequest } from '../../../service/child/child-message.ts'
 import type { ServiceMetricsSnapshot } from '../../../service/definition/descriptor.ts'
@@ -160,7 +160,7 @@ export class PythonService {
     const timeoutMs = Math.round(deadlineMs - this.#clock.nowMs())
     const request = { type: 'call', method, params, caller, subject, traceId, timeoutMs }
 
-    return this.#link.request(request, callScope.getStore()).catch((error: unknown) => {
+    return this.#link.request(request, callContext.getStore()).catch((error: unknown) => {
       if (!(error instanceof OwnCallError)) throw error
 
       const name = `${service}/${method}`
@@ -200,7 +200,7 @@ export class PythonService {
     }
 
     const deliver = async (data: unknown, event: ServiceEvent): Promise<void> => {
-      await this.#link.request({ type: 'event', subscription, data, ...event }, callScope.getStore())
+      await this.#link.request({ type: 'event', subscription, data, ...event }, callContext.getStore())
     }
     this.#subscriptions.set(subscription, events.subscribe(pattern, deliver, { delivery }))
   }

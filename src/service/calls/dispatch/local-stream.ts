@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { callScope } from '../call-scope.ts'
+import { callContext } from '../call-context.ts'
 import type { Invocation } from '../invocation.ts'
 
 /** Connects a {@link LocalStream} to the dispatcher that runs its method. */
@@ -33,7 +33,7 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
   readonly #items: AsyncIterator<unknown>
   readonly #hooks: StreamHooks
   /** Runs code in the call's async context. This function is cached, because creating it takes longer than producing a typical stream item. */
-  readonly #inScope: <T>(work: () => T) => T
+  readonly #inContext: <T>(work: () => T) => T
   #reader: Reader | undefined
   /** Whether an item has been requested from the method and is still pending. */
   #isRequested = false
@@ -44,7 +44,7 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
     this.#invocation = invocation
     this.#items = items[Symbol.asyncIterator]()
     this.#hooks = tracker
-    this.#inScope = callScope.run(invocation, () => AsyncLocalStorage.snapshot())
+    this.#inContext = callContext.run(invocation, () => AsyncLocalStorage.snapshot())
   }
 
   [Symbol.asyncIterator](): this {
@@ -87,7 +87,7 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
     this.#isRequested = true
     let pending: Promise<IteratorResult<unknown>>
     try {
-      pending = this.#inScope(() => this.#items.next())
+      pending = this.#inContext(() => this.#items.next())
     } catch (error) {
       pending = Promise.reject(error)
     }
@@ -158,7 +158,7 @@ export class LocalStream implements AsyncIterableIterator<unknown, undefined> {
   #stopMethod(isError: boolean, failure?: unknown): void {
     const onReturned = (): void => this.#hooks.returned(isError, failure)
     try {
-      const stopped = this.#inScope(() => this.#items.return?.())
+      const stopped = this.#inContext(() => this.#items.return?.())
       Promise.resolve(stopped).then(onReturned, onReturned)
     } catch {
       onReturned()

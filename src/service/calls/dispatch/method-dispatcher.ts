@@ -18,14 +18,14 @@ import {
   type ReceivedCall,
   type Reply,
 } from '../../../rpc/index.ts'
-import { callScope } from '../call-scope.ts'
+import { callContext } from '../call-context.ts'
 import { Invocation } from '../invocation.ts'
 import type { LocalMethod } from './local-method.ts'
 import { LocalStream } from './local-stream.ts'
 import { isGuarded, MethodGuard } from './method-guard.ts'
 import { isPrivileged, PrivilegedCalls } from './privileged-calls.ts'
 import { PARAMS_BYTES_MAX, peerOf, PeerShares } from './peer-shares.ts'
-import { EVERYONE, RESULT_SCOPE, type ResultCache, type ResultOwner, resultKey } from './result-cache.ts'
+import { EVERYONE, RESULT_NAMESPACE, type ResultCache, type ResultOwner, resultKey } from './result-cache.ts'
 import { checkedParams, namedParams, parsedParams, parsedResult } from '../../definition/schema-check.ts'
 import type { Schema } from '../../sdk/schema.ts'
 import { type SpanListener, spanError } from '../call-span.ts'
@@ -373,7 +373,7 @@ export class MethodDispatcher {
     const owner = hasSharedCache ? EVERYONE : invocation
     const key = resultKey(this.#nodeId, method.name, method.results.id, owner, readParams(method.name, named))
     if (key === undefined) return undefined
-    return cache.getOrCompute(RESULT_SCOPE, key, cacheTtlMs, () => this.#compute(invocation, owner, input))
+    return cache.getOrCompute(RESULT_NAMESPACE, key, cacheTtlMs, () => this.#compute(invocation, owner, input))
   }
 
   /** Computes a result that several calls may share. The computation gets the method's full timeout, and no single caller can cancel it. */
@@ -404,7 +404,7 @@ export class MethodDispatcher {
     if (forward) return new Promise((resolve, reject) => forward(input, invocation, { resolve, reject }))
     let value: unknown
     try {
-      value = callScope.run(invocation, method.invoke, input, invocation)
+      value = callContext.run(invocation, method.invoke, input, invocation)
     } catch (error) {
       throw this.#errors.of(error, invocation)
     }

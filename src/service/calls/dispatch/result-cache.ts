@@ -9,10 +9,10 @@ import type { Call } from '../../../rpc/index.ts'
  */
 export interface ResultCache {
   /** @param compute must resolve to JSON; a rejection is not cached and reaches all waiting callers */
-  getOrCompute(scope: string, key: string, ttlMs: number, compute: () => Promise<unknown>): Promise<unknown>
+  getOrCompute(namespace: string, key: string, ttlMs: number, compute: () => Promise<unknown>): Promise<unknown>
 }
 
-export const RESULT_SCOPE = 'rpc'
+export const RESULT_NAMESPACE = 'rpc'
 
 /** Identifies the current generation of a service's cached results. New code, new settings, a restart or `forgetResults` starts a new epoch. */
 export class ResultsEpoch {

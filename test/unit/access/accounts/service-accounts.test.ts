@@ -20,7 +20,7 @@ import {
 import { startUserServices } from '../support/start-user-services.ts'
 import { StubAudit } from '../../api/support/stub-audit.ts'
 import { type Answer, jsonBody, startStubNode, type StubNode } from '../../api/support/stub-node.ts'
-import { Scope } from '../../../../src/access/rights/scope.ts'
+import { Permit } from '../../../../src/access/rights/permit.ts'
 import { CLUSTER_LIMITS } from '../../../../src/base/cluster/limits.ts'
 import { UnlistedAccounts } from '../../../../src/access/tokens/unlisted-accounts.ts'
 
@@ -182,7 +182,7 @@ test('a limited deploy token cannot take requests from the host of another servi
     { name: 'drafts.example', path: '/', service: 'drafts', login: 'viewer' as const },
   ].map((host) => ({ ...host, by: 'ada', atMs: 0 }))
   const route = (name: string, path: string, service: string | undefined) => () =>
-    requireOwnHost(new Scope({ text: 'ci', services: ['blog', 'drafts'], projects: [], previewsOf: [] }), hosts, {
+    requireOwnHost(new Permit({ text: 'ci', services: ['blog', 'drafts'], projects: [], previewsOf: [] }), hosts, {
       name,
       path,
       service,

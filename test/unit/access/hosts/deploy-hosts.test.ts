@@ -5,7 +5,7 @@ import { permittedChange } from '../../../../src/access/hosts/host-changes.ts'
 import { DASHBOARD } from '../../../../src/gateway/dashboard-host.ts'
 import { stubProjects } from '../../api/support/stub-deployments.ts'
 import { StubGatewayAdmin } from '../../api/support/stub-gateways.ts'
-import { Scope } from '../../../../src/access/rights/scope.ts'
+import { Permit } from '../../../../src/access/rights/permit.ts'
 import { Rights, type RightsNeeds } from '../../../../src/access/rights/rights.ts'
 import { hostPlanNeeds, type DeployHostContext } from '../../../../src/access/hosts/deploy-hosts.ts'
 
@@ -19,7 +19,7 @@ const HOSTS = [
 function pruned(caller: object): ReturnType<typeof planHosts> {
   const admin = Object.assign(new StubGatewayAdmin(), { hosts: () => HOSTS })
   const rights = new Rights({} as RightsNeeds, { kind: 'person', name: 'ci', role: 'viewer', ...caller })
-  const context = { needs: {}, admin, rights, scope: Scope.CLUSTER } as unknown as DeployHostContext
+  const context = { needs: {}, admin, rights, permit: Permit.CLUSTER } as unknown as DeployHostContext
   const services = [{ service: 'shop-web', request: {} }]
   return planHosts(
     hostPlanNeeds(context),
@@ -45,7 +45,7 @@ test('no host is routed to a database, but one that already is can still be chan
     needs: { deployments: { list }, clock: { wallMs: () => 0 } },
     admin: { hosts: () => hosts },
     rights: new Rights({} as RightsNeeds, { kind: 'person', name: 'ada', role: 'admin' }),
-    scope: Scope.CLUSTER,
+    permit: Permit.CLUSTER,
   } as unknown as DeployHostContext
   for (const host of ['new.example.com', 'open.example.com']) {
     await assert.rejects(permittedChange(context, { host, service: 'shop-cache' }), {
@@ -72,7 +72,13 @@ test("an environment takes a preview's host only for a member of the original, o
       needs,
       admin: Object.assign(new StubGatewayAdmin(), { hosts: () => [host] }),
       rights: new Rights(needs, { kind: 'person', name: 'bo', role: 'operator', projects }),
-      scope: new Scope({ text: '', isMember: true, projects: ['shop-eu'], services: ['shop-eu-web'], previewsOf: [] }),
+      permit: new Permit({
+        text: '',
+        isMember: true,
+        projects: ['shop-eu'],
+        services: ['shop-eu-web'],
+        previewsOf: [],
+      }),
     } as unknown as DeployHostContext
     const services = [{ service: 'shop-eu-web', request: {}, hosts: [{ host: host.name }] }]
     const { steps } = await planHosts(
@@ -98,7 +104,7 @@ function planStripping(
     needs: { clock: { wallMs: () => 0 }, projects: { ...stubProjects, strippingHosts: () => setByDeploy } },
     admin: { hosts: () => hosts, setHost: async () => {} },
     rights: new Rights({} as RightsNeeds, { kind: 'person', name: 'ci', role: 'viewer', rights: 'deploy' }),
-    scope: Scope.CLUSTER,
+    permit: Permit.CLUSTER,
   } as unknown as DeployHostContext
   const services = [{ service: 'shop-api', request: {}, hosts: [{ host: 'shop.example/api', stripPrefix }] }]
 

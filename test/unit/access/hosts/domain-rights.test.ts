@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planHosts } from '../../../../src/gateway/hosts/project-hosts.ts'
-import { Scope } from '../../../../src/access/rights/scope.ts'
+import { Permit } from '../../../../src/access/rights/permit.ts'
 import { Rights, type RightsNeeds } from '../../../../src/access/rights/rights.ts'
 import { parseHost } from '../../../../src/gateway/index.ts'
 import { StubGatewayAdmin } from '../../api/support/stub-gateways.ts'
@@ -56,7 +56,7 @@ async function refusalOf(project: string, host: string, previewPattern?: string)
   }
   const runsAs = previewPattern ? `${project}-preview-new` : project
   const service = `${runsAs}-web`
-  const scope = new Scope({
+  const permit = new Permit({
     text: 'ci is limited',
     projects: [runsAs],
     services: [service],
@@ -64,7 +64,7 @@ async function refusalOf(project: string, host: string, previewPattern?: string)
   })
   const rights = new Rights({} as RightsNeeds, { kind: 'person', name: 'ci', role: 'viewer', rights: 'deploy' })
   const { plan } = await planHosts(
-    hostPlanNeeds({ needs, admin, rights, scope } as unknown as DeployHostContext),
+    hostPlanNeeds({ needs, admin, rights, permit } as unknown as DeployHostContext),
     { project: runsAs, services: [{ service, request: {}, hosts: [{ host }] }], rights: { services: [] } },
     {
       project,

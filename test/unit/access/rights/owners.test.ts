@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ACCESS, isAllowed, type RouteKey } from '../../../../src/access/rights/access-table.ts'
-import { Scope } from '../../../../src/access/rights/scope.ts'
+import { Permit } from '../../../../src/access/rights/permit.ts'
 import { hideNames } from '../../../../src/access/rights/hide-names.ts'
 import { requireOwnHost } from '../../../../src/access/hosts/host-rights.ts'
 import { accessDenied } from '../../../../src/access/rights/refusal.ts'
@@ -20,7 +20,7 @@ import {
 } from '../../../../src/base/cluster/identity.ts'
 import { codeOf } from '../../../../src/base/errors.ts'
 import { OIDC_SCHEMA } from '../../../../src/config/oidc.ts'
-import { type Sources, sourcesFor } from '../../../../src/access/rights/scoped-sources.ts'
+import { type Sources, sourcesFor } from '../../../../src/access/rights/visible-sources.ts'
 import type { Zone } from '../../../../src/gateway/contract/zones.ts'
 import { zoneFindings } from '../../../../src/node/gateway/zone-findings.ts'
 import { ProblemTracker } from '../../../../src/telemetry/problems/problem-list.ts'
@@ -183,10 +183,10 @@ test('an agent that scales a service is refused that job, not the plan that come
 })
 
 test('the refusal of a host names the host that the member asked for, and no other', () => {
-  const scope = new Scope({ text: 'bo', isMember: true, services: ['blog-web'], projects: ['blog'], previewsOf: [] })
+  const permit = new Permit({ text: 'bo', isMember: true, services: ['blog-web'], projects: ['blog'], previewsOf: [] })
   const hosts = [{ name: 'shop.apps.example', path: '/', service: 'shop-web', by: '', atMs: 0 }]
   assert.throws(
-    () => requireOwnHost(scope, hosts, { name: '*.apps.example', path: '/', service: 'blog-web' }),
+    () => requireOwnHost(permit, hosts, { name: '*.apps.example', path: '/', service: 'blog-web' }),
     /from another project's host, which overlaps \*\.apps\.example\. Ask an admin/,
   )
   const refusal = { message: 'cannot take requests from shop.apps.example' }

@@ -1,7 +1,7 @@
 /* What end-users.test.ts does not generate: HTTP handlers, hooks, and how a bound `service` looks to its handler. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { callScope, type CallCause } from '../../../../src/service/calls/call-scope.ts'
+import { callContext, type CallCause } from '../../../../src/service/calls/call-context.ts'
 import { defineService, method, type ReceivedEvent, type ServiceRuntime } from '../../../../src/service/sdk/index.ts'
 import { startTestService, type StubMethod } from '../../../../src/testing/test-service.ts'
 import { until } from '../../../support/until.ts'
@@ -73,7 +73,7 @@ test("a service's hooks do not act for the user whose call starts, reconfigures 
   const hooks = { initialize: hook, reconfigure: hook, cleanup: hook }
   const cause = { subject: { user: 'ada' }, traceId: 'a'.repeat(32), deadlineMs: Infinity, hops: 0, hasEnded: false }
 
-  await callScope.run(cause as CallCause, async () => {
+  await callContext.run(cause as CallCause, async () => {
     const definition = defineService({ name: 'shop', description: '', methods: {}, ...hooks })
     const shop = await startTestService(t, definition, { services })
     await shop.reconfigure({ config: { changed: true } })

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { handleFor } from '../../../../src/service/events/event-scope.ts'
+import { handleFor } from '../../../../src/service/events/event-cause.ts'
 import type { ChildReport } from '../../../../src/service/child/child-message.ts'
 import { createChildLogger } from '../../../../src/service/child/child-logger.ts'
 import { parseReport } from '../../../../src/runtime/drivers/parse-report.ts'
-import { callScope } from '../../../../src/service/calls/call-scope.ts'
+import { callContext } from '../../../../src/service/calls/call-context.ts'
 import type { Invocation } from '../../../../src/service/calls/invocation.ts'
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'
@@ -15,7 +15,7 @@ test("adds the current call's trace ID to a line, even after an await, and none 
   const log = createChildLogger((report) => reports.push(report))
   const call = { traceId: TRACE, hasEnded: false } as Invocation
   log.info('before')
-  await callScope.run(call, async () => {
+  await callContext.run(call, async () => {
     log.info('within')
     await setImmediate()
     log.warning('later', { n: 1 })

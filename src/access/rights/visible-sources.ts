@@ -7,7 +7,7 @@ import { type LogFilter, type LogReader, serviceOfLine, serviceOfLogger } from '
 import type { Problem, ProblemGroup, ProblemSource } from '../../telemetry/contract/problem.ts'
 import type { Timeline } from '../../telemetry/contract/timeline.ts'
 import type { Rights } from './rights.ts'
-import type { Scope } from './scope.ts'
+import type { Permit } from './permit.ts'
 
 /** What routes, streams, the dashboard's socket and `p2p why` read about the whole cluster. */
 export interface Sources {
@@ -24,28 +24,28 @@ export function sourcesFor(all: Sources, rights: Rights): Sources {
   if (rights.seesAll) return all
   const { membership, dashboard, logs, timeline, problems, alerts } = all
   return {
-    membership: scopedMembership(membership, rights),
-    ...(dashboard && { dashboard: scopedMetrics(dashboard, rights) }),
-    ...(logs && { logs: scopedLogs(logs, rights) }),
-    ...(timeline && { timeline: scopedTimeline(timeline, rights) }),
-    ...(problems && { problems: scopedProblems(problems, rights) }),
-    ...(alerts && { alerts: scopedAlerts(alerts, rights) }),
+    membership: visibleMembership(membership, rights),
+    ...(dashboard && { dashboard: visibleMetrics(dashboard, rights) }),
+    ...(logs && { logs: visibleLogs(logs, rights) }),
+    ...(timeline && { timeline: visibleTimeline(timeline, rights) }),
+    ...(problems && { problems: visibleProblems(problems, rights) }),
+    ...(alerts && { alerts: visibleAlerts(alerts, rights) }),
   }
 }
 
-/** Whether a silence or an acknowledgement can match only alerts within the scope. */
+/** Whether a silence or an acknowledgement can match only alerts within the permit. */
 export function coversSilence(
   { alerts }: Pick<Sources, 'alerts'>,
   rights: Rights,
-  scope: Scope,
+  permit: Permit,
   { service, alert_id: id }: Pick<SilenceWire, 'service' | 'alert_id'>,
 ): boolean {
   const isNamed = (alert: Pick<Problem, 'id' | 'service' | 'host'>): boolean =>
-    alert.id === id && isOwn(rights.audience(scope), alert)
-  return scope.hasService(service) || (alerts?.list().alerts.some(isNamed) ?? false)
+    alert.id === id && isOwn(rights.audience(permit), alert)
+  return permit.hasService(service) || (alerts?.list().alerts.some(isNamed) ?? false)
 }
 
-function scopedMembership(all: Membership, rights: Rights): Membership {
+function visibleMembership(all: Membership, rights: Rights): Membership {
   const trim = ({ record, ...member }: Member, { hasService } = rights.visible()): Member => ({
     ...member,
     record: { ...record, services: record.services.filter(({ name }) => hasService(name)) },
@@ -53,8 +53,8 @@ function scopedMembership(all: Membership, rights: Rights): Membership {
   return {
     self: () => trim(all.self()),
     members() {
-      const scope = rights.visible()
-      return all.members().map((member) => trim(member, scope))
+      const permit = rights.visible()
+      return all.members().map((member) => trim(member, permit))
     },
     get(nodeId) {
       const member = all.get(nodeId)
@@ -64,7 +64,7 @@ function scopedMembership(all: Membership, rights: Rights): Membership {
   }
 }
 
-function scopedMetrics(all: ClusterFigures, rights: Rights): ClusterFigures {
+function visibleMetrics(all: ClusterFigures, rights: Rights): ClusterFigures {
   const only = <Item>(items: Item[], serviceOf: (item: Item) => string | undefined): Item[] => {
     const { hasService } = rights.visible()
     return rights.withoutForeignNames(items.filter((item) => hasService(serviceOf(item))))
@@ -115,7 +115,7 @@ function visibleHistory(rights: Rights): Pick<LogFilter, 'within' | 'startsMs'> 
   return reused.length > 0 ? { within, startsMs: Object.fromEntries(reused) } : { within }
 }
 
-function scopedLogs(all: LogReader, rights: Rights): LogReader {
+function visibleLogs(all: LogReader, rights: Rights): LogReader {
   return {
     query: (filter, ...rest) => all.query({ ...filter, ...visibleHistory(rights) }, ...rest),
     async sources(nodeId) {
@@ -134,7 +134,7 @@ function scopedLogs(all: LogReader, rights: Rights): LogReader {
   }
 }
 
-function scopedTimeline(all: Timeline, rights: Rights): Timeline {
+function visibleTimeline(all: Timeline, rights: Rights): Timeline {
   return {
     query: async (filter, page) =>
       rights.withoutForeignNames(await all.query({ ...filter, ...visibleHistory(rights) }, page)),
@@ -161,7 +161,7 @@ async function* filtered<Item>(
   }
 }
 
-function scopedProblems(source: ProblemSource, rights: Rights): ProblemSource {
+function visibleProblems(source: ProblemSource, rights: Rights): ProblemSource {
   return {
     list() {
       const listed = source.list()
@@ -194,6 +194,6 @@ function scopedProblems(source: ProblemSource, rights: Rights): ProblemSource {
   }
 }
 
-function scopedAlerts(all: NonNullable<Sources['alerts']>, rights: Rights): NonNullable<Sources['alerts']> {
+function visibleAlerts(all: NonNullable<Sources['alerts']>, rights: Rights): NonNullable<Sources['alerts']> {
   return { onChange: (listener) => all.onChange(listener), list: () => all.list(rights.audience()) }
 }

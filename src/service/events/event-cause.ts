@@ -1,9 +1,9 @@
 import type { Random } from '../../base/random.ts'
 import { type Call, newTraceId } from '../../rpc/index.ts'
-import { callScope, type CallCause, currentCause } from '../calls/call-scope.ts'
+import { callContext, type CallCause, currentCause } from '../calls/call-context.ts'
 
 /** What an event inherits from the call or event that caused it. */
-export interface InheritedEventScope extends Pick<Call, 'traceId' | 'subject'> {
+export interface InheritedCause extends Pick<Call, 'traceId' | 'subject'> {
   /** Number of calls and events in the chain that led to this event. */
   hops: number
   /** The publisher's span or, once the event is delivered, that of its handler. */
@@ -11,7 +11,7 @@ export interface InheritedEventScope extends Pick<Call, 'traceId' | 'subject'> {
 }
 
 /** Returns the cause for a new event: the current call or event, or else a new trace. */
-export function causeOf(random: Random): InheritedEventScope {
+export function causeOf(random: Random): InheritedCause {
   const cause = currentCause()
   if (!cause) return { traceId: newTraceId(random), hops: 0 }
   return { traceId: cause.traceId, spanId: cause.spanId, subject: cause.subject, hops: cause.hops + 1 }
@@ -22,7 +22,7 @@ export function causeOf(random: Random): InheritedEventScope {
  * keep the hop count, so that event cycles still terminate.
  */
 export function handleFor(
-  { traceId, spanId, subject, hops }: InheritedEventScope,
+  { traceId, spanId, subject, hops }: InheritedCause,
   handle: () => Promise<void>,
 ): Promise<void> {
   const cause: CallCause = {
@@ -37,7 +37,7 @@ export function handleFor(
   const end = (): void => {
     cause.subject = undefined
   }
-  const handled = callScope.run(cause, handle)
+  const handled = callContext.run(cause, handle)
   handled.then(end, end)
   return handled
 }

@@ -10,11 +10,11 @@ export interface CallCause extends Pick<Call, 'traceId' | 'isSampled' | 'deadlin
   readonly hasEnded: boolean
 }
 
-export const callScope = new AsyncLocalStorage<CallCause | undefined>()
+export const callContext = new AsyncLocalStorage<CallCause | undefined>()
 
 /** Returns the current call or event. Returns undefined in background work that outlives its call. */
 export function currentCause(): CallCause | undefined {
-  const cause = callScope.getStore()
+  const cause = callContext.getStore()
   return cause?.hasEnded === false ? cause : undefined
 }
 

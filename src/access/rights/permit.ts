@@ -20,13 +20,13 @@ export interface Limits {
   rehearses?: readonly string[]
 }
 
-type ScopedHost = Pick<Host, 'name' | 'service' | 'project'>
+type RoutedHost = Pick<Host, 'name' | 'service' | 'project'>
 
 const CREATE_FIRST = '. If it is new, first run: p2p projects create NAME'
 
 /** Says which projects and services a caller has at one moment. */
-export class Scope {
-  static readonly CLUSTER = new Scope(undefined)
+export class Permit {
+  static readonly CLUSTER = new Permit(undefined)
   /** Undefined for the whole cluster. */
   readonly limits: Limits | undefined
 
@@ -39,7 +39,7 @@ export class Scope {
   readonly hasProject = (project: string | undefined): boolean => this.limits?.projects.includes(project ?? '') ?? true
 
   /** A redirect belongs to its project. Members also have those without one, on a hostname that only their services share. */
-  hasHost({ name, service, project }: ScopedHost, all: readonly ScopedHost[]): boolean {
+  hasHost({ name, service, project }: RoutedHost, all: readonly RoutedHost[]): boolean {
     if (!this.limits || service !== undefined) return this.hasService(service)
     if (project !== undefined || !this.limits.isMember) return this.hasProject(project)
     const beside = all.flatMap((host) => (host.name === name ? (host.service ?? []) : []))

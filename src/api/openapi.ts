@@ -61,7 +61,7 @@ const SECURITY_SCHEMES = {
 }
 
 /**
- * Tidies the document. The plugins add an unused `…Input` copy of each response schema, so those copies are removed. Placeholder response
+ * Tidies the document. The plugins add an unused `…Input` duplicate of each response schema, so those duplicates are removed. Placeholder response
  * descriptions are also replaced.
  */
 function postProcess(document: OpenApiDocument): OpenApiDocument {

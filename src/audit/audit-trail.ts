@@ -1,6 +1,6 @@
 import type {
   AuditAction,
-  AuditCopies,
+  AuditMirrors,
   AuditFeed,
   AuditOutcome,
   AuditQuery,
@@ -14,7 +14,7 @@ import { messageOf, StorageError } from '../base/errors.ts'
 import { Listeners } from '../base/async/listeners.ts'
 import type { Logger } from '../base/logging/log.ts'
 import { type Clock, MINUTE_MS, type Timer } from '../base/time.ts'
-import { StoredAuditCopies } from './audit-copies.ts'
+import { StoredAuditMirrors } from './audit-mirrors.ts'
 import { decodeLine } from './audit-line.ts'
 import { findRecords } from './audit-query.ts'
 import { verifyRecords } from './audit-verification.ts'
@@ -59,7 +59,7 @@ export function createAuditTrail(
 
 class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component {
   readonly name = 'audit'
-  readonly copies: AuditCopies
+  readonly mirrors: AuditMirrors
   readonly #clock: Clock
   readonly #log: Logger
   readonly #writer: AuditWriter
@@ -77,7 +77,7 @@ class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component
     const onRemoved = (path: string): void => this.#notice(`The oldest records were removed: ${path}`)
     const bounds = { fileBytesMax: FILE_BYTES_MAX, filesMax: FILES_MAX }
     this.#writer = new AuditWriter({ ...needs, log: this.#log }, { ...bounds, ...options, onRemoved })
-    this.copies = new StoredAuditCopies(this.#writer.place, { ...bounds, ...options })
+    this.mirrors = new StoredAuditMirrors(this.#writer.place, { ...bounds, ...options })
   }
 
   async start(): Promise<void> {

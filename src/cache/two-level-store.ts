@@ -2,8 +2,8 @@ import type { SharedServer } from './cache.ts'
 import type { MemoryStore } from './memory-store.ts'
 import type { Store, StoredText } from './store.ts'
 
-/** Maximum lifetime of a local copy, in case an invalidation is lost. */
-const COPY_MS_MAX = 60_000
+/** Maximum lifetime of a local entry, in case an invalidation is lost. */
+const LOCAL_MS_MAX = 60_000
 
 /** A store that can serve as the second level. */
 export interface SharedStore extends Store {
@@ -14,9 +14,9 @@ export interface SharedStore extends Store {
 export type OnInvalidate = (address: string | undefined) => void
 
 /**
- * An in-memory cache in front of Redis. While Redis is available, memory holds only copies of values that were read from Redis. Redis tracks
- * which node read which value and reports changes (server-assisted client-side caching), so a copy is dropped when another node changes the
- * value. While Redis is unavailable, memory holds this node's existing copies and newly computed values.
+ * An in-memory cache in front of Redis. While Redis is available, memory holds only values that were read from Redis. Redis tracks
+ * which node read which value and reports changes (server-assisted client-side caching), so a local entry is dropped when another node changes the
+ * value. While Redis is unavailable, memory holds this node's existing entries and newly computed values.
  */
 export class TwoLevelStore implements Store {
   readonly kind = 'two-level'
@@ -40,14 +40,14 @@ export class TwoLevelStore implements Store {
   }
 
   async read(address: string): Promise<StoredText | undefined> {
-    const copy = this.#memory.read(address)
-    if (copy || !this.#shared.isReady) return copy
+    const local = this.#memory.read(address)
+    if (local || !this.#shared.isReady) return local
     const claim = Symbol(address)
     this.#reads.set(address, claim)
     const stored = await this.#shared.read(address)
     if (this.#reads.get(address) !== claim) return stored
     this.#reads.delete(address)
-    if (stored) this.#memory.write(address, stored.text, Math.min(stored.ttlMs, COPY_MS_MAX))
+    if (stored) this.#memory.write(address, stored.text, Math.min(stored.ttlMs, LOCAL_MS_MAX))
     return stored
   }
 

@@ -59,7 +59,7 @@ export interface StorageTools {
   /** Discards all commits after `toSequence`. */
   repair(access: StorageAccess, toSequence: number): Promise<StorageCheck>
   list(access: StorageAccess, prefix: string): Promise<StorageEntry[]>
-  /** Writes an encrypted copy of the vault to a new file. With several coordinators, the copy includes the state in etcd. */
+  /** Writes an encrypted backup of the vault to a new file. With several coordinators, the backup includes the state in etcd. */
   backup(access: StorageAccess, file: string, config: NodeConfig): Promise<BackupFacts>
   /**
    * Test-restores a backup, or the vault itself if no file is given, without modifying either.

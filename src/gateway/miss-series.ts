@@ -60,7 +60,7 @@ function slotOf(
   const row = table.misses.get(key)
   if (!row && (isUnfollowed || table.hasDroppedMisses)) return undefined
 
-  // A table that has grouped the route no longer has its successes, so the row has a copy.
+  // A table that has grouped the route no longer has its successes, so the row has a duplicate.
   const ofRoute = (isUnfollowed ? undefined : table.get(route)?.successes) ?? row?.successes ?? 0
   const successes = Math.max(ofRoute, resource ? Math.ceil(table.successes / REQUESTS_PER_PAGE) : 0)
   const { count: failures = 0, failedClients } = row ?? {}

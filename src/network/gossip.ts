@@ -45,7 +45,7 @@ export interface GossipNeeds {
    * included.
    */
   methodPriority?: MethodPriority
-  /** Returns a shared copy of a verified gossip record, so that many nodes in one process do not each hold their own. */
+  /** Returns a shared object for a verified gossip record, so that many nodes in one process do not each hold their own. */
   shared?: (opened: SignedRecord) => SignedRecord
 }
 

@@ -64,7 +64,7 @@ export function createStorageTools() {
 
     backup: async (access: Access, file: string, config: NodeConfig) => {
       const key = await keyOf(access)
-      // Read the time before opening the vault, so the copy includes every write acknowledged up to that time.
+      // Read the time before opening the vault, so the backup includes every write acknowledged up to that time.
       const asOfMs = systemClock.wallMs()
       const [membership] = await readVaultEntries(systemFiles, access.storagePath, key, [ETCD_MEMBERSHIP_KEY])
       const fromEtcd =

@@ -1,7 +1,7 @@
 import { closeSync, fstatSync, openSync, readSync, renameSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import type { Clock, Timer } from '../base/time.ts'
 
-/** Maximum size of the log file and of its rotated copy. Small enough to copy within milliseconds. */
+/** Maximum size of the log file and of the rotated one. Small enough to copy within milliseconds. */
 const FILE_BYTES_MAX = 4 * 1_024 * 1_024
 const CHECK_INTERVAL_MS = 1_000
 const STANDARD_OUTPUT = 1

@@ -3,7 +3,7 @@ const SLOTS = 1_024
 /**
  * Stores open calls by ID in an array, and falls back to a map if the array slot is taken. IDs are sequential, so the slot is free for nearly
  * every call. Using only a map would take a quarter of each call's CPU time. At thousands of calls a second, a map is constantly reallocated,
- * and each discarded copy delays the garbage collection of its calls.
+ * and each discarded clone delays the garbage collection of its calls.
  */
 export class CallTable<Call extends { readonly id: number }> {
   readonly #slots: (Call | undefined)[] = []
@@ -44,7 +44,7 @@ export class CallTable<Call extends { readonly id: number }> {
     this.#size = 0
   }
 
-  /** Returns a copy, so that the table can be modified during iteration. */
+  /** Returns a clone, so that the table can be modified during iteration. */
   list(): Call[] {
     return [...this.#slots.filter((call) => call !== undefined), ...this.#others.values()]
   }

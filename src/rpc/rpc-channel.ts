@@ -12,7 +12,7 @@ export interface RpcChannel {
   /** Absent if the channel sends all messages in order, ignoring their lanes. */
   readonly lanes?: Lanes | undefined
   /**
-   * Queues a copy of one message.
+   * Queues a clone of one message.
    * @param rest second part of the message
    * @param lane marks the message as bulk data, which messages of other lanes or without a lane may overtake
    * @throws {TransportError} P2P_TRANSPORT_CHANNEL_CLOSED; P2P_TRANSPORT_OVERLOADED when the other end reads too slowly;

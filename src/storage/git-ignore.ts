@@ -5,7 +5,7 @@ import type { Files } from '../base/files.ts'
 const IGNORE_FILE = '.gitignore'
 const SHARED_MODE = 0o644
 
-/** Adds a secret file to `.gitignore`, so that `git add .` skips it. Copies with an added suffix, such as `.backup`, are ignored too. */
+/** Adds a secret file to `.gitignore`, so that `git add .` skips it. Duplicates with an added suffix, such as `.backup`, are ignored too. */
 export async function hideFromGit(files: Files, path: string): Promise<void> {
   const name = basename(path).replaceAll(/[\\*?[\]!# ]/g, String.raw`\$&`)
   await ignore(files, dirname(path), [`/${name}`, `/${name}.*`])

@@ -206,7 +206,7 @@ async function verifyWritten(file: OpenFile, path: string, masterKey: Uint8Array
 }
 
 /**
- * Writes a copy of a vault under a temporary name, and renames it to `path` once it is complete, verified and durable.
+ * Writes a duplicate of a vault under a temporary name, and renames it to `path` once it is complete, verified and durable.
  * @throws {StorageError} P2P_STORAGE_EXISTS, P2P_STORAGE_FULL, P2P_STORAGE_FAILED, P2P_STORAGE_PERMISSIONS; P2P_STORAGE_NOT_FOUND if the
  * directory does not exist
  */

@@ -20,14 +20,14 @@ export class VaultStore implements ControlStore {
 
   async get(key: string): Promise<Entry | undefined> {
     const entry = this.#open().state.get(key)
-    return entry && copyOf(entry)
+    return entry && cloneOf(entry)
   }
 
   async range(prefix: string, limit = Infinity): Promise<Entry[]> {
     const entries: Entry[] = []
     for (const entry of this.#open().state.range(prefix)) {
       if (entries.length >= limit) break
-      entries.push(copyOf(entry))
+      entries.push(cloneOf(entry))
     }
     return entries
   }
@@ -80,7 +80,7 @@ export class VaultStore implements ControlStore {
       for (const event of history.at(revision)) {
         if (signal.aborted) return
         if (keyOf(event).startsWith(prefix))
-          yield event.type === 'put' ? { type: 'put', entry: copyOf(event.entry) } : event
+          yield event.type === 'put' ? { type: 'put', entry: cloneOf(event.entry) } : event
       }
       revision++
     }
@@ -109,7 +109,7 @@ export class VaultStore implements ControlStore {
 }
 
 /** Copies an entry, so that callers cannot modify the stored one. */
-function copyOf({ key, value, createRevision, revision, version }: Entry): Entry {
+function cloneOf({ key, value, createRevision, revision, version }: Entry): Entry {
   return { key, value: new Uint8Array(value), createRevision, revision, version }
 }
 

@@ -66,7 +66,7 @@ export async function listVault(files: Files, path: string, unlock: UnlockKey, p
 }
 
 /**
- * Writes a compacted, verified copy of a vault to a new file (mode 0600). The same secrets unlock the copy, and it appears at `targetPath`
+ * Writes a compacted, verified backup of a vault to a new file (mode 0600). The same secrets unlock the backup, and it appears at `targetPath`
  * only once it is complete and durable. Safe while the node is running: commits acknowledged before the call are included.
  * @throws {StorageError} P2P_STORAGE_EXISTS, P2P_STORAGE_FULL, P2P_STORAGE_PERMISSIONS, or any error from {@link verifyVault}
  */
@@ -122,7 +122,7 @@ export async function repairVault(
 
 /**
  * Adds or replaces the key slot for a key file, password or recovery key. The master key itself does not change; it is only encrypted
- * with the new secret. The previous generation of the vault is removed, because the old secret still unlocks it. Copies elsewhere are not
+ * with the new secret. The previous generation of the vault is removed, because the old secret still unlocks it. Backups elsewhere are not
  * affected.
  * @param replacement if its kind is `recovery` and it has no secret, a new recovery key is generated and returned
  * @throws {StorageError} P2P_STORAGE_LOCKED, P2P_STORAGE_PASSWORD_INVALID, P2P_STORAGE_PERMISSIONS, or any error from {@link verifyVault}

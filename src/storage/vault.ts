@@ -72,7 +72,7 @@ export interface VaultStatus {
   dirty: boolean
 }
 
-/** The master key of a vault, and the slots that hold encrypted copies of it. */
+/** The master key of a vault, and the slots that hold encrypted duplicates of it. */
 export interface VaultKeys extends Pick<VaultHeader, 'storageId' | 'slots'> {
   masterKey: Uint8Array
 }

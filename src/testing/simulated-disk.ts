@@ -306,7 +306,7 @@ function writeAt(target: Uint8Array, offset: number, bytes: Uint8Array): Uint8Ar
   return result
 }
 
-/** Returns a copy truncated or zero-padded to the given length. */
+/** Returns a clone truncated or zero-padded to the given length. */
 function resize(bytes: Uint8Array, length: number): Uint8Array {
   const result = new Uint8Array(length)
   result.set(bytes.subarray(0, length))

@@ -48,7 +48,7 @@ export class SimulatedNetwork implements SimulatedLink {
   /** Decides whether two nodes may open a channel to each other. This simulates certificate verification. */
   admits: (node: string, peer: string) => boolean = () => true
   /** Called when a node refuses a machine because another machine is already using the same identity. */
-  onCopyRefused: (copy: string, by: string) => void = () => {}
+  onCloneRefused: (clone: string, by: string) => void = () => {}
   readonly #nodes = new Map<string, NetworkNode>()
   readonly #byAddress = new Map<string, NetworkNode>()
   /** Blocked links, as `from>to`. */
@@ -233,7 +233,7 @@ export class SimulatedNetwork implements SimulatedLink {
       const first = from.peers.get(peer.nodeId)
       const second = first?.peerNode.peers.get(nodeId)
       if (!first || !second || [first, second].some((leg) => leg.relay !== undefined || !leg.answers())) return []
-      return this.admits(second.peerNode.name, from.name) && !isCopy(from, second.peerNode) ? [{ first, second }] : []
+      return this.admits(second.peerNode.name, from.name) && !isClone(from, second.peerNode) ? [{ first, second }] : []
     })
     const [path] = shuffle(this.random, paths)
     if (!path) return undefined
@@ -312,8 +312,8 @@ export class SimulatedNetwork implements SimulatedLink {
           fail(`it is ${to.identity.nodeId}, not ${nodeId}`)
         else if (to.identity.nodeId === from.identity.nodeId) fail('the address belongs to this node')
         else if (!this.admits(to.name, from.name)) fail('the nodes do not trust each other')
-        else if (isCopy(from, to)) {
-          this.onCopyRefused(from.name, to.name)
+        else if (isClone(from, to)) {
+          this.onCloneRefused(from.name, to.name)
           fail(`another machine is already connected as ${from.identity.nodeId}`)
         } else resolve(this.#connect(from, to))
       }
@@ -376,7 +376,7 @@ export class SimulatedNetwork implements SimulatedLink {
 }
 
 /** Whether `from` is a clone: another machine with the same identity already has a working channel to `to`. */
-function isCopy(from: NetworkNode, to: NetworkNode): boolean {
+function isClone(from: NetworkNode, to: NetworkNode): boolean {
   const first = to.peers.get(from.identity.nodeId)
   return first !== undefined && isOtherRun(runOf(from), first.peerDial) && first.answers()
 }

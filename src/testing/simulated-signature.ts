@@ -23,7 +23,7 @@ export const simulatedVerifier: NodeVerifier = {
   },
 }
 
-/** Makes all nodes share a single copy of each node's newest record, so that one process has enough memory to simulate a thousand nodes. */
+/** Makes all nodes share a single object for each node's newest record, so that one process has enough memory to simulate a thousand nodes. */
 export function shareRecords(): (opened: SignedRecord) => SignedRecord {
   const newest = new Map<NodeId, SignedRecord>()
   return (opened) => {

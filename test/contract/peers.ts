@@ -405,7 +405,7 @@ export function peersContract(): void {
     const refusals: unknown[] = []
     const copy = await startNode('b', {
       leaf,
-      onNotAccepted: (peer, { isCopy }) => refusals.push([peer.nodeId, isCopy]),
+      onNotAccepted: (peer, { isClone }) => refusals.push([peer.nodeId, isClone]),
     })
     const channel = await original.peers.open(targetOf(a))
     const error = await failure(copy.peers.open(targetOf(a)))
@@ -663,7 +663,7 @@ export function peersContract(): void {
   })
 
   test('accepts a restarted node whose old channel is still open but unresponsive', async () => {
-    const { child, channel, node } = await openToProcess({ checkMs: 3_600_000, copyProbeMs: 50 })
+    const { child, channel, node } = await openToProcess({ checkMs: 3_600_000, cloneProbeMs: 50 })
     child.kill('SIGSTOP')
     const leaf = await authority.issue({ nodeId: 'server', cluster: 'bench' })
     const again = await startNode('server', { leaf, cluster: 'bench' })

@@ -11,7 +11,7 @@ export interface HostSignIn {
 const KEY = 'p2p-host-visit'
 const TTL_MS = 900_000
 
-/** Removes the pending host sign-in from the URL and returns it. Falls back to the copy saved in this tab. */
+/** Removes the pending host sign-in from the URL and returns it. Falls back to the one saved in this tab. */
 export function takeHostSignIn(): HostSignIn | undefined {
   const params = new URLSearchParams(window.location.hash.slice(1))
   const host = params.get('host')

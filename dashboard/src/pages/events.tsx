@@ -159,14 +159,14 @@ function queryOf({ kind, node, service }: Chosen, cursor: string | null): ApiQue
   }
 }
 
-/** Returns the newest records of this node and of its copies of other coordinators' audit logs. */
+/** Returns the newest records of this node and of its mirrors of other coordinators' audit logs. */
 async function auditRecords(signal: AbortSignal) {
   const own = await call('GET /api/audit', { query: { limit: LIMIT }, signal })
-  const copies = await Promise.all(
-    (own.copies ?? []).map((copy) => call('GET /api/audit', { query: { limit: LIMIT, copy }, signal })),
+  const mirrors = await Promise.all(
+    (own.copies ?? []).map((mirror) => call('GET /api/audit', { query: { limit: LIMIT, copy: mirror }, signal })),
   )
-  if (copies.length === 0) return own.records
-  return [own, ...copies]
+  if (mirrors.length === 0) return own.records
+  return [own, ...mirrors]
     .flatMap(({ records }) => records)
     .sort((a, b) => b.time.localeCompare(a.time))
     .slice(0, LIMIT)

@@ -17,7 +17,7 @@ const NAME = /(?:\*\.)?\w+(?:[.-]+\w+)*/g
 /** Includes the path of a host, or the rest of a secret's name. */
 const NAME_WITH_PATH = new RegExp(`(${NAME.source})(?:/[\\w./-]*\\w)?`, 'g')
 
-/** Returns a copy of a JSON value in whose explanations the names are replaced, except those that occur in `known`. */
+/** Returns a clone of a JSON value in whose explanations the names are replaced, except those that occur in `known`. */
 export function hideNames<Value>(value: Value, names: ReadonlySet<string>, known?: unknown): Value {
   let words: ReadonlySet<string> | undefined
   const replace = (match: string, name: string, offset: number, text: string): string => {

@@ -23,7 +23,7 @@ export function sessionIdOf(refreshToken: string): string | undefined {
 }
 
 /**
- * Returns a copy of the session in which the token with the given hash becomes the current refresh token.
+ * Returns a clone of the session in which the token with the given hash becomes the current refresh token.
  * @throws {RpcError} P2P_RPC_RATE_LIMITED
  */
 export function refreshedBy(session: StoredSession, hash: string): StoredSession {

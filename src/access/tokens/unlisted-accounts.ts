@@ -5,28 +5,28 @@ import { RpcError } from '../../base/errors.ts'
 type Accounts = Promise<readonly ServiceAccountRecord[]>
 
 /**
- * A node's copy of the service accounts that do not fit in the leader's gossip record. The record has their hash, so a
- * removed account is rejected as soon as a listed one would be, and the copy stays valid while the leader is down.
+ * A node's cache of the service accounts that do not fit in the leader's gossip record. The record has their hash, so a
+ * removed account is rejected as soon as a listed one would be, and the cache stays valid while the leader is down.
  */
 export class UnlistedAccounts {
   readonly #fetch: (leader: NodeId) => Accounts
-  #copy: { hash: string; accounts: Accounts } | undefined
+  #cached: { hash: string; accounts: Accounts } | undefined
 
   constructor(fetch: (leader: NodeId) => Accounts) {
     this.#fetch = fetch
   }
 
-  /** @throws {RpcError} P2P_CLUSTER_NO_LEADER if the copy is outdated and the leader does not respond */
+  /** @throws {RpcError} P2P_CLUSTER_NO_LEADER if the cache is outdated and the leader does not respond */
   async of(leader: Pick<NodeRecord, 'nodeId' | 'unlistedAccounts'> | undefined): Accounts {
     if (leader?.unlistedAccounts === undefined) return []
 
     const { nodeId, unlistedAccounts: hash } = leader
-    const copy = this.#copy?.hash === hash ? this.#copy : { hash, accounts: this.#fetch(nodeId) }
-    this.#copy = copy
+    const cached = this.#cached?.hash === hash ? this.#cached : { hash, accounts: this.#fetch(nodeId) }
+    this.#cached = cached
     try {
-      return await copy.accounts
+      return await cached.accounts
     } catch {
-      if (this.#copy === copy) this.#copy = undefined
+      if (this.#cached === cached) this.#cached = undefined
       throw new RpcError('P2P_CLUSTER_NO_LEADER', 'Cannot check this token: the leader does not respond. Try again')
     }
   }

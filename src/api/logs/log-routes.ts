@@ -134,7 +134,7 @@ export function registerLogRoutes(app: App, needs: RouteNeeds): void {
     response: { 200: LOGS_CLEARED },
     handler: async (request) => {
       const options = { request, answer: LOGS_CLEARED, waitMs: CLEAR_MS_MAX }
-      // Each of several coordinators has its own copy of the lines, which would reappear after a failover.
+      // Each of several coordinators has its own mirror of the lines, which would reappear after a failover.
       const others = membership
         .members()
         .flatMap(({ record }) =>

@@ -152,7 +152,7 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
     description: 'A member or a limited token sees only the data of its own projects and services.',
     response: { 200: VOLUMES },
     handler: async ({ rights }) => {
-      const listed = await api().copies.listAll()
+      const listed = await api().unusedData.listAll()
       const permit = rights.own()
       const directories = listed.directories.filter((each) => permit.hasDirectory({ ...each, name: each.directory }))
       return { ...listed, directories }
@@ -168,7 +168,9 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
       const isOwn = (name: string): boolean => rights.has(permit, 'data', name)
       if (query.service !== undefined && !isOwn(query.service))
         throw permit.denial(`cannot list the data of ${query.service}`)
-      const listed = await (query.service === undefined ? api().copies.list() : api().copies.listFor(query.service))
+      const listed = await (query.service === undefined
+        ? api().unusedData.list()
+        : api().unusedData.listFor(query.service))
       return { ...listed, copies: listed.copies.filter(({ service }) => isOwn(service)) }
     },
   })
@@ -181,7 +183,7 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
     body: RESTORE_DATA_BODY,
     response: { 204: noBody('Restored') },
     handler: async ({ params: { service, id }, body, caller }, reply) => {
-      await api().copies.restore(service, id, principalLabel(caller), body.from)
+      await api().unusedData.restore(service, id, principalLabel(caller), body.from)
       return reply.code(204).send(undefined)
     },
   })
@@ -191,7 +193,7 @@ function registerUnusedDataRoutes(app: App, needs: RouteNeeds): void {
     params,
     response: { 204: noBody('Deleted') },
     handler: async ({ params: { service, id }, caller }, reply) => {
-      await api().copies.delete(service, id, principalLabel(caller))
+      await api().unusedData.delete(service, id, principalLabel(caller))
       return reply.code(204).send(undefined)
     },
   })

@@ -19,14 +19,14 @@ export function registerAuditRoutes(app: App, { auditReader, membership }: Route
     summary: "List this node's audit records, newest first",
     querystring: LIST_AUDIT_RECORDS_QUERY,
     response: { 200: AUDIT_RECORDS },
-    handler: async ({ query: { since, until, copy, ...rest } }) => {
+    handler: async ({ query: { since, until, copy: mirror, ...rest } }) => {
       const query = { sinceMs: timeOf(since), untilMs: timeOf(until), ...rest }
-      const records = await (copy === undefined ? reader().query(query) : reader().copies.query(copy, query))
-      const nodeId = copy?.replace(/~.*/, '') ?? membership.self().record.nodeId
-      const copies = await reader().copies.names()
+      const records = await (mirror === undefined ? reader().query(query) : reader().mirrors.query(mirror, query))
+      const nodeId = mirror?.replace(/~.*/, '') ?? membership.self().record.nodeId
+      const mirrors = await reader().mirrors.names()
       return {
         records: records.map(({ traceId, ...record }) => ({ ...record, node_id: nodeId, trace_id: traceId })),
-        ...(copies.length > 0 && { copies }),
+        ...(mirrors.length > 0 && { copies: mirrors }),
       }
     },
   })

@@ -286,7 +286,7 @@ export class BackupRestorer {
   async #discard(name: string): Promise<void> {
     const { data, stateDirectory } = this.#needs
     await data.recoverImport(name)
-    for (const unused of await data.copies(name)) await data.deleteUnused(unused)
+    for (const unused of await data.listUnused(name)) await data.deleteUnused(unused)
     await rm(dirname(dataDirectoryOf(stateDirectory, name)), { recursive: true, force: true })
   }
 }

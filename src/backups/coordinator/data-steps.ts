@@ -42,7 +42,7 @@ export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'>, Pick
   reconciler: Reconciler
   orchestrator: StoredOrchestrator
   mover: ServiceMover
-  copies: ClusterUnusedData
+  unusedData: ClusterUnusedData
   backups: ClusterBackups
   holds: Holds
 }
@@ -51,7 +51,7 @@ export interface DataStepNeeds extends Pick<ServiceStepNeeds, 'artifacts'>, Pick
 export function dataSteps(
   needs: DataStepNeeds,
 ): Pick<StepRunners, 'stage' | 'convert' | 'hold' | 'swap' | 'place' | 'resume' | 'unswap' | 'discard'> {
-  const { state, backups, copies } = needs
+  const { state, backups, unusedData } = needs
   return {
     stage: {
       async run(step, context) {
@@ -101,7 +101,7 @@ export function dataSteps(
         const hasRun = stepsOf(context.operation(), 'resume').some((step) => step.state !== 'skipped' && !step.isUndo)
         const kept = `The restored data is kept as unused data. To delete it, see: p2p data ${directory}`
         if (hasRun) return { ...DONE, notes: [kept] }
-        return context.waitFor(copies.deleteOn(nodeId, directory, copy)).then(
+        return context.waitFor(unusedData.deleteOn(nodeId, directory, copy)).then(
           () => DONE,
           () => ({ ...DONE, notes: [kept] }),
         )
@@ -199,7 +199,7 @@ async function onNode<T>(
 }
 
 async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepContext<'swap'>): Promise<StepResult> {
-  const { backups, copies } = needs
+  const { backups, unusedData } = needs
   const { directory, nodeId, backup } = step
   let stagedId =
     step.copy ??
@@ -217,13 +217,13 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
   const id = stagedId as string
   let mayHaveSwapped = step.hasBegun === true
   if (!mayHaveSwapped) {
-    const earlier = await onNode(needs, nodeId, context, () => copies.setAsideOn(nodeId, directory))
+    const earlier = await onNode(needs, nodeId, context, () => unusedData.setAsideOn(nodeId, directory))
     await context.save({ copy: id, hasBegun: true, earlierCopies: earlier.map((each) => each.id) })
   }
   await onNode(needs, nodeId, context, async () => {
-    if (mayHaveSwapped) return swapUnlessDone(copies, { nodeId, directory, id })
+    if (mayHaveSwapped) return swapUnlessDone(unusedData, { nodeId, directory, id })
     mayHaveSwapped = true
-    await copies.swapOn(nodeId, directory, id)
+    await unusedData.swapOn(nodeId, directory, id)
   })
   await backups.replaced(directory, backup)
   return {
@@ -234,15 +234,15 @@ async function swap(needs: DataStepNeeds, step: Step<'swap'>, context: StepConte
 
 /** Repeats a swap that an earlier request may have made. The node may finish that one between the listing and this request. */
 export async function swapUnlessDone(
-  copies: Pick<ClusterUnusedData, 'setAsideOn' | 'swapOn'>,
+  unusedData: Pick<ClusterUnusedData, 'setAsideOn' | 'swapOn'>,
   { nodeId, directory, id }: { nodeId: NodeId; directory: string; id: string },
 ): Promise<void> {
   const isSetAside = async (): Promise<boolean> =>
-    (await copies.setAsideOn(nodeId, directory)).some((each) => each.id === id)
+    (await unusedData.setAsideOn(nodeId, directory)).some((each) => each.id === id)
   if (!(await isSetAside())) return
 
   try {
-    await copies.swapOn(nodeId, directory, id)
+    await unusedData.swapOn(nodeId, directory, id)
   } catch (error) {
     if (codeOf(error) !== 'P2P_DEPLOY_REFUSED' || (await isSetAside())) throw error
   }
@@ -259,12 +259,12 @@ async function place(needs: DataStepNeeds, step: Step<'place'>, context: StepCon
 }
 
 async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepContext<'unswap'>): Promise<StepResult> {
-  const { copies } = needs
+  const { unusedData } = needs
   const { directory, nodeId, swapped, earlierCopies } = step
   const empty = `${nodeId}-${EMPTY_DATA_KEY}`
   let { previous } = step
   await onNode(needs, nodeId, context, async () => {
-    const setAside = await copies.setAsideOn(nodeId, directory)
+    const setAside = await unusedData.setAsideOn(nodeId, directory)
     const has = (id: string): boolean => setAside.some((each) => each.id === id)
     if (previous === undefined) {
       if (has(swapped)) return
@@ -273,8 +273,8 @@ async function unswap(needs: DataStepNeeds, step: Step<'unswap'>, context: StepC
       previous = setAside.find(({ id, kind }) => kind === 'replaced' && !earlierCopies.includes(id))?.id ?? empty
       await context.save({ previous })
     }
-    if (previous === empty) await copies.swapOn(nodeId, directory, previous)
-    else await swapUnlessDone(copies, { nodeId, directory, id: previous })
+    if (previous === empty) await unusedData.swapOn(nodeId, directory, previous)
+    else await swapUnlessDone(unusedData, { nodeId, directory, id: previous })
   })
   return DONE
 }

@@ -174,7 +174,7 @@ export class DirectoryFacts {
     if (nodeId !== undefined && this.isOnline(nodeId)) return nodeId
     const problem =
       nodeId === undefined ? `${name} is on no node` : `${nodeId}, which has the data of ${name}, is offline`
-    const advice = this.#needs.reconciler.advice.bestCopy(directory.plan.service)
+    const advice = this.#needs.reconciler.advice.bestSourceText(directory.plan.service)
     throw refusal(name, `${problem}. ${advice ?? `See: p2p why ${directory.plan.service}`}`)
   }
 

@@ -46,7 +46,7 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
     return `The data from before the ${kind} is set aside on ${holders.join(' and ')}. To go back to it, ${version}find its ID with "p2p data ${name}", and run: p2p data restore ${name} ID`
   }
 
-  function bestCopyOf(directory: DataDirectory, dating: BackupDating): string | undefined {
+  function sourceTextOf(directory: DataDirectory, dating: BackupDating): string | undefined {
     if (facts.awaitsDeploy(directory)) return `If the data is lost, ${deployAdvice(directory)}`
 
     const source = facts.bestSource(directory)
@@ -60,10 +60,10 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
   }
 
   /** One command is enough, because a restore on another node takes the other directories of its group along. */
-  function bestCopy(service: string, dating: BackupDating = 'age'): string | undefined {
+  function bestSourceText(service: string, dating: BackupDating = 'age'): string | undefined {
     return directoriesOf(service)
       .values()
-      .map((directory) => bestCopyOf(directory, dating))
+      .map((directory) => sourceTextOf(directory, dating))
       .find(Boolean)
   }
 
@@ -73,14 +73,14 @@ export function createLostDataAdvice({ needs, facts }: Pick<BackupParts, 'needs'
     if (!first) return undefined
     if (unavailable.some((directory) => facts.awaitsDeploy(directory))) return deployAdvice(first)
 
-    const advice = bestCopy(service, dating)
+    const advice = bestSourceText(service, dating)
     if (advice === undefined) return undefined
 
     const offline = first.nodes.find((nodeId) => !facts.isOnline(nodeId))
     return offline === undefined ? `mount its disk. ${advice}` : `start ${offline} again. ${advice}`
   }
 
-  return { bestCopy, remedy }
+  return { bestSourceText, remedy }
 }
 
 function deployAdvice({ deployment }: DataDirectory): string {

@@ -54,7 +54,7 @@ function adviceFor(needs: OfflineNodeNeeds, operation: StoredOperation, nodeId: 
     return `The standbys still have the previous data. If ${nodeId} is lost, go back to that data: ${cancel}`
 
   const plans = plansOf(needs, operation).filter(({ data }) => data?.some((place) => place.nodeId === nodeId))
-  const advice = plans.flatMap(({ service }) => needs.reconciler.advice.bestCopy(service, 'time') ?? [])
+  const advice = plans.flatMap(({ service }) => needs.reconciler.advice.bestSourceText(service, 'time') ?? [])
   if (advice.length > 0) return [...new Set(advice)].join('. ')
   return `If it is lost, end this operation: ${cancel}${operation.isUndoing ? ' --force' : ''}`
 }

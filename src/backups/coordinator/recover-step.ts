@@ -152,13 +152,13 @@ async function withBackups(
 
 /** @returns notes for the user */
 async function restore(needs: DataStepNeeds, name: string, nodeId: NodeId, context: Context): Promise<string[]> {
-  const { clock, backups, copies } = needs
+  const { clock, backups, unusedData } = needs
   const choice = backups.restoreFacts().recoverable(name, directoryOf(needs, name))
   const latest = latestOf(name, choice)
   const backup = { name, id: latest.id, until: periodOf(choice, latest)?.to, isLatest: true }
   const staged = await backups.stage({ directory: name, nodeId, backup }, true, context)
   if ('state' in staged) throw refusal(name, `${name} was not restored. ${staged.message}`)
-  await context.complete(copies.swapOn(nodeId, name, staged.copy as string))
+  await context.complete(unusedData.swapOn(nodeId, name, staged.copy as string))
   await backups.replaced(name, backup, false)
   const age = spanText(clock.wallMs() - Date.parse(staged.backup.until ?? latest.time))
   return [

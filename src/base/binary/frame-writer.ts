@@ -41,7 +41,7 @@ export class FrameWriter {
     return this.#backlogBytes
   }
 
-  /** Queues a copy of one frame. @param rest second part of the payload */
+  /** Queues a clone of one frame. @param rest second part of the payload */
   write(kind: number, payload: Uint8Array, rest?: Uint8Array): void {
     const length = payload.length + (rest?.length ?? 0)
     this.#backlogBytes += FRAME_HEADER_BYTES + length

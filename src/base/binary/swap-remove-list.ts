@@ -35,7 +35,7 @@ export class SwapRemoveList<Item extends IndexedItem> {
     return true
   }
 
-  /** Returns a copy, so that the list can be modified during iteration. */
+  /** Returns a clone, so that the list can be modified during iteration. */
   list(): Item[] {
     return this.#items.slice(0, this.#size) as Item[]
   }

@@ -32,7 +32,7 @@ export interface PeerChannel {
   /** Absent if the channel sends all frames in order, ignoring their lanes. */
   readonly lanes?: Lanes | undefined
   /**
-   * Queues a copy of one frame.
+   * Queues a clone of one frame.
    * @param rest second part of the payload
    * @param lane marks the frame as bulk data, which is paced by the link's rate. Frames of one kind and lane stay in order, lanes take turns,
    *   and frames without a lane overtake them all. Any integer is a lane.

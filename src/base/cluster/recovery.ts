@@ -4,11 +4,11 @@ import { StorageError } from '../errors.ts'
 export const RECOVERY_SOURCES = ['backup', 'snapshot', 'survivor'] as const
 export type RecoverySource = (typeof RECOVERY_SOURCES)[number]
 
-/** For messages: what happened to the state, and what to call the copy that it came from. */
-export const RECOVERY_WORDS: Readonly<Record<RecoverySource, { event: string; copy: string }>> = {
-  backup: { event: 'restored from a backup', copy: 'backup' },
-  snapshot: { event: 'restored from an etcd snapshot', copy: 'snapshot' },
-  survivor: { event: 'recovered from a surviving coordinator', copy: 'recovered state' },
+/** For messages: what happened to the state, and what to call its origin. */
+export const RECOVERY_WORDS: Readonly<Record<RecoverySource, { event: string; origin: string }>> = {
+  backup: { event: 'restored from a backup', origin: 'backup' },
+  snapshot: { event: 'restored from an etcd snapshot', origin: 'snapshot' },
+  survivor: { event: 'recovered from a surviving coordinator', origin: 'recovered state' },
 }
 
 /**

@@ -1,6 +1,6 @@
 /* Reads and changes the strings in nested objects and arrays. */
 
-/** Returns a copy in which each string, but no key, is changed. */
+/** Returns a clone in which each string, but no key, is changed. */
 export function mapStrings<Value>(value: Value, change: (text: string) => string): Value {
   if (typeof value === 'string') return change(value) as Value
   if (typeof value !== 'object' || value === null) return value

@@ -81,14 +81,14 @@ export interface AuditReader {
   query(query: AuditQuery): Promise<AuditRecord[]>
   /** Re-reads and verifies every record on this node. */
   verify(signal?: AbortSignal): Promise<AuditVerdict>
-  readonly copies: AuditCopies
+  readonly mirrors: AuditMirrors
 }
 
-/** Copies of the other coordinators' audit logs. They are not covered by verification. */
-export interface AuditCopies {
+/** Mirrors of the other coordinators' audit logs. They are not covered by verification. */
+export interface AuditMirrors {
   /** Appends the records that are not stored yet, and resolves once they are durable. */
   add(nodeId: NodeId, records: readonly AuditRecord[]): Promise<void>
-  /** Returns the names of the copies: `NODE`, and `NODE~2` and so on if the node's log has started again. */
+  /** Returns the names of the mirrors: `NODE`, and `NODE~2` and so on if the node's log has started again. */
   names(): Promise<string[]>
   /** Newest first. @throws {RpcError} P2P_HTTP_NOT_FOUND */
   query(name: string, query: AuditQuery): Promise<AuditRecord[]>

@@ -36,7 +36,7 @@ export function escapeControls(text: string): string {
 
 /** Converts a message of any type to text. */
 export function redactMessage(message: unknown): string {
-  const safe = new RedactedCopy().of(Error.isError(message) ? messageOf(message) : message)
+  const safe = new Redactor().of(Error.isError(message) ? messageOf(message) : message)
   return escapeControls(typeof safe === 'string' ? safe : (JSON.stringify(safe) ?? 'undefined'))
 }
 
@@ -47,7 +47,7 @@ export function redactMessage(message: unknown): string {
  */
 export function redactFields(fields: LogFields): Record<string, unknown> {
   if (Error.isError(fields)) return redactFields({ error: fields })
-  const safe = new RedactedCopy().of(fields)
+  const safe = new Redactor().of(fields)
   return typeof safe === 'object' && safe !== null && !Array.isArray(safe)
     ? (safe as Record<string, unknown>)
     : { value: safe }
@@ -58,8 +58,8 @@ function isSecret(name: string, value: unknown): boolean {
   return isRevealing && SECRET_NAME.test(name) && !HARMLESS_NAME.test(name)
 }
 
-/** Makes a redacted deep copy of one value. */
-class RedactedCopy {
+/** Makes a redacted deep clone of one value. */
+class Redactor {
   /** Ancestors of the current object. */
   readonly #ancestors: object[] = []
   #valuesLeft = VALUES_MAX

@@ -2,7 +2,7 @@
 import { isPublicName, looksLikeSecret } from '../text/variables.ts'
 import { redactSecrets } from './redact-secrets.ts'
 
-/** Stands for a placeholder or a reference to a variable. Each copy of a project fills those with its own values. */
+/** Stands for a placeholder or a reference to a variable. Each variant of a project fills those with its own values. */
 export const REFERENCE = '\uFFFC'
 const PLACEHOLDER =
   /\$\{[^{}]*\}|\{\{[^{}]*\}\}|<%.{0,200}?%>|\{(?:url|uses|secret|file|config|volume|port|data|folder|host|instance|git|preview)(?::[^{}\s]*)?\}/g

@@ -82,7 +82,7 @@ export class SecretMask {
     return this.#forms.size === 0 ? fields : (this.#json(fields, 0) as T)
   }
 
-  /** Returns the error itself if it reveals nothing, and otherwise a masked copy with the same code. */
+  /** Returns the error itself if it reveals nothing, and otherwise a masked clone with the same code. */
   error(error: P2PError): P2PError
   error(error: unknown): unknown
   error(error: unknown): unknown {

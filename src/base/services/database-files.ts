@@ -16,7 +16,7 @@ export interface DatabaseFormat {
   name?: RegExp
   /** Matches the name of any file that only this database writes, whatever the file holds. */
   marker?: RegExp
-  /** Set if a backup gets a consistent copy while the database is in use. */
+  /** Set if a backup gets a consistent snapshot while the database is in use. */
   isCopiedLive?: true
 }
 
@@ -68,7 +68,7 @@ export function databaseFormatOf(path: string, head: string): DatabaseFormat | u
   return DATABASES.find((format) => format.head.test(head) && (format.name?.test(path) ?? true))
 }
 
-/** Returns the database that a file belongs to, if that database must be stopped for a consistent copy. */
+/** Returns the database that a file belongs to, if that database must be stopped for a consistent snapshot. */
 export function databaseToStopFor(path: string, head: string): string | undefined {
   const name = path.slice(path.lastIndexOf('/') + 1)
   const format = databaseFormatOf(path, head) ?? DATABASES.find(({ marker }) => marker?.test(name))

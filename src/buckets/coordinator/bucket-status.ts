@@ -150,14 +150,17 @@ function faultRemedy(service: ObservedService, copy: BucketCopyStatus): string {
   return canRebuild ? `${fix}. If the copy is damaged, run: p2p bucket rebuild ${plan.service} ${copy.nodeId}` : fix
 }
 
-function outageRemedy({ plan, reportOf, bestCopy }: ObservedService, faulty: readonly BucketCopyStatus[]): string {
+function outageRemedy(
+  { plan, reportOf, bestSourceText }: ObservedService,
+  faulty: readonly BucketCopyStatus[],
+): string {
   const repair = faulty
     .map(repairOf)
     .join(', or ')
     .replace(/^./, (letter) => letter.toUpperCase())
   const [intact, other] = intactCopies(plan, reportOf)
   if (other) return `Fix that. See: p2p why ${faulty[0]?.nodeId}`
-  if (!intact) return [repair, bestCopy() ?? []].flat().join('. ')
+  if (!intact) return [repair, bestSourceText() ?? []].flat().join('. ')
   return `${repair}. If that is not possible, continue with the copy on ${intact.nodeId}, which may lack the latest uploads: p2p bucket recover ${plan.service} --accept-loss`
 }
 

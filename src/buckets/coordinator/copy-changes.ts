@@ -29,7 +29,7 @@ export class CopyChanges implements BucketRepairs {
     return this.#change(service, 'recover', (plan, _layout, reportOf) => {
       const [intact, other] = intactCopies(plan, reportOf)
       if (!intact)
-        return `no node that is online has a complete copy. ${this.#needs.reconciler.advice.bestCopy(service) ?? 'Start one'}`
+        return `no node that is online has a complete copy. ${this.#needs.reconciler.advice.bestSourceText(service) ?? 'Start one'}`
       if (other)
         return `its copies on ${intact.nodeId} and ${other.nodeId} are enough. See: p2p bucket status ${service}`
       if (!acceptsLoss)

@@ -25,7 +25,7 @@ export type ProbeRunner = (
 interface ScriptOptions {
   /** The variables that only the build has. */
   unset?: readonly string[]
-  /** The folder that the app must not change. It is loaded from a copy. */
+  /** The folder that the app must not change. It is loaded from a duplicate. */
   copiedRoot?: string
   timeoutMs?: number
 }

@@ -82,7 +82,7 @@ export interface BuildStepNeeds {
 const CALL_TIMEOUT_MS = 30_000
 const RETRY_MS = 1_000
 /** Verifying a layer takes longer than receiving it, and uses one core. The coordinator allows 16 uploads in all. */
-const COPIES_MAX = 3
+const TRANSFERS_MAX = 3
 /** A build fails if its node responds with nothing but errors for this long, counted from the first of them. */
 const ERRORS_MS_MAX = 90_000
 /** The time for waiting behind other builds and for interrupted attempts, in addition to the build's own limit. */
@@ -348,7 +348,7 @@ class BuildFollower implements QueuedBuild {
     }
     const layers = files.slice(0, -1)
     const bundle = files.at(-1) as BuiltFile
-    const slots = new Semaphore(COPIES_MAX)
+    const slots = new Semaphore(TRANSFERS_MAX)
     const failed = new AbortController()
     const copyLayer = (layer: BuiltFile): Promise<void> => copy(layer).catch((error: unknown) => failed.abort(error))
     // A retry would find an upload busy unless all have ended.

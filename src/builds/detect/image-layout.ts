@@ -6,7 +6,7 @@ import { lacksPackageSources } from '../languages/image-versions.ts'
 import type { Runtime } from './runtime-pins.ts'
 import { has, shellScripts, statsOf, text } from './project.ts'
 
-export type FolderCopy = [source: string, destination: string]
+export type CopiedFolder = [source: string, destination: string]
 
 /** What a Dockerfile itself says about its last stage. Its base image may add more. */
 export interface ImageLayout {
@@ -21,7 +21,7 @@ export interface ImageLayout {
   entryPoint: string | undefined
   command: string | undefined
   /** The folders that it copies from its context, each with its place in the image. */
-  copies: FolderCopy[]
+  copiedPaths: CopiedFolder[]
   /** The image that it starts from. */
   base: string
   hasEntryPoint: boolean
@@ -40,7 +40,7 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
     startup: '',
     entryPoint: undefined,
     command: undefined,
-    copies: [],
+    copiedPaths: [],
     base: '',
     hasEntryPoint: false,
     hasUser: false,
@@ -54,7 +54,7 @@ export function imageLayout(folder: string, dockerfile: string): ImageLayout {
     const known = new Map([...args, ...stage.variables])
     const words = wordsOf(line).map((word) => expand(word, known))
     const [first = ''] = words
-    stage.copies.push(...copiedFolders(folder, instruction, words, stage, stages))
+    stage.copiedPaths.push(...copiedFolders(folder, instruction, words, stage, stages))
 
     if (keyword === 'FROM') {
       stage = structuredClone(stages.get(first) ?? { ...empty, base: first })
@@ -96,20 +96,20 @@ function copiedFolders(
   expanded: readonly string[],
   { directory = '/' }: ImageLayout,
   stages: ReadonlyMap<string | undefined, ImageLayout>,
-): FolderCopy[] {
+): CopiedFolder[] {
   if (keyword !== 'COPY' && keyword !== 'ADD') return []
 
   const from = flags.find(([name]) => name === 'from')?.[1]
-  const earlier = from === undefined ? undefined : (stages.get(from)?.copies ?? [])
+  const earlier = from === undefined ? undefined : (stages.get(from)?.copiedPaths ?? [])
   const words = jsonList(line) ?? expanded
   const destination = posix.resolve(directory, words.at(-1) ?? '')
 
-  return words.slice(0, -1).flatMap((word): FolderCopy[] => {
+  return words.slice(0, -1).flatMap((word): CopiedFolder[] => {
     const source = posix.join('.', word, '.')
     if (!earlier)
       return !source.startsWith('..') && statsOf(context, source)?.isDirectory() ? [[source, destination]] : []
 
-    return earlier.flatMap(([original, place]): FolderCopy[] => {
+    return earlier.flatMap(([original, place]): CopiedFolder[] => {
       const below = posix.relative(posix.join('/', source), place)
       return below.startsWith('..') ? [] : [[original, posix.join(destination, below)]]
     })

@@ -16,7 +16,7 @@ export interface KnownProgram {
   line?: string
   /** The files to pack, if not the entire folder. */
   files?: string[]
-  /** Folders to copy, as destination → source. A copy is needed when the build puts a folder where the program does not look for it. */
+  /** Folders to copy, as destination → source. A duplicate is needed when the build puts a folder where the program does not look for it. */
   copies?: Record<string, string>
   /** Extra advice for the user, as a sentence without a final full stop. */
   hint?: string

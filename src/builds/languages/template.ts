@@ -124,12 +124,12 @@ export class TemplateApp {
     const declared = names.length > 0 ? [`ARG ${names.join(' ')}`] : []
     if (this.#caFiles.length === 0) return declared
 
-    const copyOf = (path: string): string => `${CA_FOLDER}/source/${path}`
+    const targetOf = (path: string): string => `${CA_FOLDER}/source/${path}`
     return [
       ...declared,
       'USER root',
-      ...this.#caFiles.map((path) => `COPY ./${path} ${copyOf(path)}`),
-      ...trustCommands(this.#caFiles.map(copyOf), CA_FOLDER, isJava).map((line) => runLine(line)),
+      ...this.#caFiles.map((path) => `COPY ./${path} ${targetOf(path)}`),
+      ...trustCommands(this.#caFiles.map(targetOf), CA_FOLDER, isJava).map((line) => runLine(line)),
     ]
   }
 

@@ -43,7 +43,7 @@ export function withImageDefaults(
   image: ImageConfig,
   choice: ImageChoices,
 ): { manifest: Manifest; notes: string[] } {
-  // Each step changes this copy, and returns its notes.
+  // Each step changes this clone, and returns its notes.
   const manifest: ContainerManifest = { ...written, container: { ...written.container } }
   const { container } = manifest
   const exposed = exposedPortsOf(image)

@@ -3,7 +3,7 @@ import { basename, dirname, join, sep } from 'node:path'
 import { tryOr } from '../../base/try-or.ts'
 import { isRecord } from '../../base/json/parse-json.ts'
 
-/** The SDK package, which the node provides to services at run time. `exec` programs must bundle their own copy. */
+/** The SDK package, which the node provides to services at run time. `exec` programs must bundle it themselves. */
 export const SDK_PACKAGE = 'p2p-core'
 const FOLDER = 'node_modules'
 /** Prisma generates its client into this directory inside `node_modules`. */

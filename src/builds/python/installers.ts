@@ -112,13 +112,17 @@ function fromList(folder: string, file: string): Installer {
   if (!new RegExp(OWN_REQUIREMENT, 'm').test(text(folder, file)))
     return { file, dependencies: [install], reads, project: [] }
 
-  // The copy is beside the list, where the paths of its includes start.
-  const copy = `${file}.others`
-  const others = ['pip install -r', copy, ...(text(folder, file).includes('--hash') ? [] : listedDependencies(folder))]
+  // The duplicate is beside the list, where the paths of its includes start.
+  const duplicate = `${file}.others`
+  const others = [
+    'pip install -r',
+    duplicate,
+    ...(text(folder, file).includes('--hash') ? [] : listedDependencies(folder)),
+  ]
   return {
     file,
     dependencies: [
-      `tr -d '\\r' <${file} | sed -E '\\,${OWN_REQUIREMENT},d' >${copy} && ${others.join(' ')} && rm ${copy}`,
+      `tr -d '\\r' <${file} | sed -E '\\,${OWN_REQUIREMENT},d' >${duplicate} && ${others.join(' ')} && rm ${duplicate}`,
     ],
     reads: [...reads, ...pathsInSettings(folder, 'pyproject.toml')].filter((path) => path !== folder),
     project: [install],

@@ -41,8 +41,8 @@ export function keepPackageManager(manager: string, folder: string, home: string
   const programs = join(folder, RUNTIME_PROGRAMS)
   if (!has(programs, manager)) {
     const target = join(folder, TOOLS_FOLDER, manager)
-    const copy = isNative ? copyProgram(program, target) : copyPackage(program, target)
-    writeCommand(join(programs, manager), `"\${0%/*}/${relative(programs, copy)}"`)
+    const duplicate = isNative ? copyProgram(program, target) : copyPackage(program, target)
+    writeCommand(join(programs, manager), `"\${0%/*}/${relative(programs, duplicate)}"`)
   }
 
   if (manager === 'bun') writeCommand(join(programs, 'bunx'), 'bun x')
@@ -62,7 +62,7 @@ function copyProgram(program: string, target: string): string {
   return target
 }
 
-/** Copies the package that a script belongs to. @returns the script's path in the copy */
+/** Copies the package that a script belongs to. @returns the script's path in the duplicate */
 function copyPackage(script: string, target: string): string {
   const source = packageOf(script)
   cpSync(source, target, { recursive: true, verbatimSymlinks: true })

@@ -244,7 +244,7 @@ async function writeLayer(
     admit(entry)
     entries.push(entry)
     if (entry.type !== 'file') continue
-    // Mounts protect the file. Its mode must let the program change its own copy in an overlay.
+    // Mounts protect the file. Its mode must let the program change its own duplicate in an overlay.
     const descriptor = openSync(join(root, entry.path), 'wx', entry.isExecutable ? 0o700 : 0o600)
     const whole = reader.takeBuffered(entry.sizeBytes)
     if (whole) writeFileSync(descriptor, whole)

@@ -196,19 +196,19 @@ function markUnread(path: string): Stats {
   return lstatSync(path)
 }
 
-/** Whether every read changes the access time. That is not so with `noatime`, or where a copy shares the blocks of the original, as on Btrfs and XFS. */
+/** Whether every read changes the access time. That is not so with `noatime`, or where a duplicate shares the blocks of the original, as on Btrfs and XFS. */
 function recordsReads(work: string): boolean {
   const file = join(work, 'tmp/read-probe')
-  const copy = `${file}-copy`
+  const duplicate = `${file}-copy`
   writeFileSync(file, 'probe')
 
-  const reads = [() => readFileSync(file), () => copyFileSync(file, copy, constants.COPYFILE_FICLONE)]
+  const reads = [() => readFileSync(file), () => copyFileSync(file, duplicate, constants.COPYFILE_FICLONE)]
   const areRecorded = reads.every((read) => {
     markUnread(file)
     read()
     return lstatSync(file).atimeMs !== 0
   })
-  for (const path of [file, copy]) rmSync(path, { force: true })
+  for (const path of [file, duplicate]) rmSync(path, { force: true })
   return areRecorded
 }
 

@@ -22,7 +22,7 @@ export interface UnpackedBundle {
 export interface UnpackOptions {
   /** See {@link verifiedStatement}. */
   trustedDigest?: ArtifactDigest | undefined
-  /** Reads the bundle once more, in the background, for the spare copy that makes the next version quick to unpack. */
+  /** Reads the bundle once more, in the background, for the spare folder that makes the next version quick to unpack. */
   readAgain?: (signal: AbortSignal) => AsyncIterable<Uint8Array>
   /** Adds the files that the bundle only refers to, durably, before the folder counts as complete. */
   complete?: (folder: string, manifest: BundleManifest) => Promise<void>
@@ -40,7 +40,7 @@ export interface BundleFoldersOptions {
   /** Directory reserved for unpacked bundles. */
   directory: string
   cluster: string
-  /** Entry point of the thread that writes large bundles to the real disk. Without it, everything goes through `files` and there are no spare copies. */
+  /** Entry point of the thread that writes large bundles to the real disk. Without it, everything goes through `files` and there are no spare folders. */
   threadUrl?: URL
 }
 
@@ -124,7 +124,7 @@ export class BundleFolders implements Component {
     return this.#serialised(digest, () => this.#remove(digest))
   }
 
-  /** Removes the spare copies of all other bundles in the background. */
+  /** Removes the spare folders of all other bundles in the background. */
   keepSpares(isNeeded: (digest: ArtifactDigest) => boolean): void {
     this.#spares?.keepOnly(isNeeded)
   }

@@ -25,15 +25,15 @@ interface Spare {
   ready: Promise<{ folder: string; sealedMs: number } | undefined>
 }
 
-/** An unmodified copy of an earlier version. Its new owner must rename or discard it. */
+/** An unmodified duplicate of an earlier version. Its new owner must rename or discard it. */
 export interface TakenSpare {
   folder: string
   files: readonly BundleFile[]
 }
 
 /**
- * Keeps a second copy of each large service's latest bundle, which no process ever runs from. The next version takes it over and replaces only
- * the files that differ. Hard links would save the copy, but a service that modifies its own files would then modify other versions too.
+ * Keeps a second duplicate of each large service's latest bundle, which no process ever runs from. The next version takes it over and replaces only
+ * the files that differ. Hard links would save the copying, but a service that modifies its own files would then modify other versions too.
  */
 export class SpareFolders {
   readonly #files: Files
@@ -42,7 +42,7 @@ export class SpareFolders {
   readonly #threadUrl: URL
   /** By service, oldest first. */
   readonly #spares = new Map<string, Spare>()
-  readonly #copies = new SerialQueue()
+  readonly #copying = new SerialQueue()
   readonly #removals = new SerialQueue()
   #remover: FolderThread | undefined
   #isStopped = false
@@ -72,7 +72,7 @@ export class SpareFolders {
     if (files.length < MANY_FILES || this.#isStopped) return
     const cancel = new AbortController()
     const unpackedBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes + 4_096, 0)
-    const ready = this.#copies.run(async () => {
+    const ready = this.#copying.run(async () => {
       const unfinished = join(this.#directory, `${randomUUID()}.new`)
       try {
         const { bavail, bsize } = await statfs(this.#directory)
@@ -141,7 +141,7 @@ export class SpareFolders {
     this.#isStopped = true
     for (const { cancel } of this.#spares.values()) cancel.abort()
     await this.#remover?.close()
-    await this.#copies.settled
+    await this.#copying.settled
     await this.#removals.settled
   }
 
@@ -156,7 +156,7 @@ export class SpareFolders {
     if (!spare) return
     this.#spares.delete(service)
     spare.cancel.abort()
-    void this.#copies.run(async () => {
+    void this.#copying.run(async () => {
       const created = await spare.ready
       if (created) await this.discard(created.folder)
     })

@@ -14,7 +14,7 @@ export interface UnpackTask {
   statement: BundleStatement
   source: AsyncIterable<Uint8Array>
   signal: AbortSignal
-  /** If the service has a spare copy, it becomes the folder, and only the files that differ are written. */
+  /** If the service has a spare folder, that one is used, and only the files that differ are written. */
   spares?: SpareFolders | undefined
   onProgress?: ((fraction: number) => void) | undefined
 }

@@ -121,7 +121,7 @@ export function createArtifactInstaller(needs: ArtifactInstallerNeeds, options: 
     try {
       return await fetchAndUnpack(signed, digest, signal, onProgress)
     } catch (error) {
-      // The bundle was intact when stored, so it was corrupted on disk. Copies on other nodes are still good.
+      // The bundle was intact when stored, so it was corrupted on disk. Duplicates on other nodes are still good.
       if (!isDamage(error) || !(await store.remove(digest))) throw error
       log.warning('Artifact corrupted on disk; fetching it again', { digest, reason: messageOf(error) })
       return fetchAndUnpack(signed, digest, signal, onProgress)

@@ -144,8 +144,8 @@ async function flagsFor(
     )
 
   const isCompose = described?.isComplete === false
-  const copy = isOwnFile && input.environment ? { environment: input.environment } : {}
-  return { ...flags, yes: true, ...(preview && { preview }), ...(isCompose && { ...copy, name: project }) }
+  const variant = isOwnFile && input.environment ? { environment: input.environment } : {}
+  return { ...flags, yes: true, ...(preview && { preview }), ...(isCompose && { ...variant, name: project }) }
 }
 
 async function requireProject(cli: CliContext, target: string | undefined, flags: ProjectFlags): Promise<Project> {

@@ -7,8 +7,8 @@ export async function deleteData(session: Session, signal: AbortSignal): Promise
   const { projects } = await session.call('GET /api/projects', { signal })
   for (const { name } of projects) await removeProject(session, name, signal)
 
-  const { copies } = await session.call('GET /api/data', { timeoutMs: DATA_LIST_MS_MAX, signal })
-  for (const { service, id } of copies)
+  const { copies: directories } = await session.call('GET /api/data', { timeoutMs: DATA_LIST_MS_MAX, signal })
+  for (const { service, id } of directories)
     await session.call('DELETE /api/data/{service}/{id}', {
       params: { service, id },
       timeoutMs: DATA_CHANGE_MS_MAX,

@@ -31,8 +31,8 @@ export function withAgentToken(cli: CliContext): CliContext {
 function tokenVariable({ environment }: CliContext): string {
   const value = environment.P2P_TOKEN?.trim() ?? ''
   const isReference = UNEXPANDED.test(value) && /\bP2P_AGENT_TOKEN\b/.test(value)
-  const isCopy = value === environment.P2P_AGENT_TOKEN?.trim()
-  return value === '' || isReference || isCopy ? 'P2P_AGENT_TOKEN' : 'P2P_TOKEN'
+  const isAgentToken = value === environment.P2P_AGENT_TOKEN?.trim()
+  return value === '' || isReference || isAgentToken ? 'P2P_AGENT_TOKEN' : 'P2P_TOKEN'
 }
 
 function notSignedIn(cause: string): CliError {

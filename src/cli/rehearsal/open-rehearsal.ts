@@ -105,7 +105,7 @@ export function rehearsalStart(session: Session, project: string): Promise<Rehea
 async function readRehearsal(
   cli: CliContext,
   path: string,
-  { file, copy, sites, notes }: RehearsalFile,
+  { file, variant, sites, notes }: RehearsalFile,
   { params, label, grant, platform, pull }: RehearsalFlags & Pick<OpenRehearsal, 'params'>,
 ): Promise<Project> {
   if (file.test !== undefined && sites.length === 0)
@@ -119,7 +119,7 @@ async function readRehearsal(
     ...(pull && { pull }),
   }
   const flags = { ...shared, name: params.project, preview: params.name, job: true }
-  const project = await readFileProject(cli, path, flags, { copy, file, packerOf: () => undefined })
+  const project = await readFileProject(cli, path, flags, { variant, file, packerOf: () => undefined })
   return { ...project, preview: { ...params, is_rehearsal: true, rehearsal_id: randomUUID() } }
 }
 

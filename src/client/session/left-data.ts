@@ -11,7 +11,7 @@ const MARGIN_MS = 10_000
 /** Warns of the unused data on a node, which neither a drain nor a backup takes elsewhere. A failure to find out stops nothing. */
 export async function warnOfUnusedData(cli: CliContext, session: Session, node: string): Promise<void> {
   const options = { query: {}, timeoutMs: DATA_LIST_MS_MAX + MARGIN_MS }
-  const { copies = [], silent_nodes: silent = [] } =
+  const { copies: directories = [], silent_nodes: silent = [] } =
     (await session.call('GET /api/data', options).catch(() => {})) ?? {}
   const warn = (text: string): void => void cli.stderr.write(`warning: ${plain(text)}\n`)
 
@@ -19,8 +19,8 @@ export async function warnOfUnusedData(cli: CliContext, session: Session, node: 
   if (reason !== undefined)
     return warn(`any data that was set aside on ${node} is lost with that machine, and cannot be listed. ${reason}`)
 
-  // Data that expires has another copy.
-  const sole = copies.filter(({ node_id: id, expires_ms: expiresMs }) => id === node && expiresMs === undefined)
+  // Data that expires also exists elsewhere.
+  const sole = directories.filter(({ node_id: id, expires_ms: expiresMs }) => id === node && expiresMs === undefined)
   const names = [
     ...new Set(sole.map(({ service, written }) => (written?.[0] ? `${service} (${written[0]})` : service))),
   ]

@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 export const BLOCK_BYTES = 1_024 * 1_024
 /** A pipe holds so little that a program would otherwise wait whenever its reader does. */
 const AHEAD_BYTES = 3 * BLOCK_BYTES
-/** From this size, a write of its own costs less than a copy. */
+/** From this size, a write of its own costs less than copying. */
 const DIRECT_BYTES = BLOCK_BYTES / 4
 
 /**

@@ -77,7 +77,7 @@ export function createDataDirectories(
   }
 
   /**
-   * Moves the contents of a complete copy into the data directory. Used when that directory cannot be replaced as a whole. Safe to repeat
+   * Moves the contents of a complete directory into the data directory. Used when that directory cannot be replaced as a whole. Safe to repeat
    * after a crash at any step.
    */
   const install = async (directoryName: string, incoming: string, complete: string): Promise<void> => {

@@ -73,10 +73,10 @@ export function createDataImports(directories: DataDirectories) {
   }
 
   /**
-   * @param copy becomes the new data at `commit`, in place of an archive
+   * @param unused becomes the new data at `commit`, in place of an archive
    * @throws {DeployError} P2P_DEPLOY_INVALID if a disk is mounted inside the data directory
    */
-  const beginImport = async (directoryName: string, copy?: StoredDirectory): Promise<DataImport> => {
+  const beginImport = async (directoryName: string, unused?: StoredDirectory): Promise<DataImport> => {
     const directory = directoryOf(directoryName)
     const marker = siblingPath(directoryName, IMPORTING)
     await files.makeDirectory(directory)
@@ -96,8 +96,8 @@ export function createDataImports(directories: DataDirectories) {
       const message = `An earlier import of the data of ${directoryName} was interrupted. Restart the node to complete it`
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
-    if (copy && copy.isInside !== isAttached) {
-      const message = `${copy.path} is not on the disk of the data directory. Stop the service and copy its files to ${directory}`
+    if (unused && unused.isInside !== isAttached) {
+      const message = `${unused.path} is not on the disk of the data directory. Stop the service and copy its files to ${directory}`
       throw new DeployError('P2P_DEPLOY_INVALID', message)
     }
     /** Replaces the data with the directory of the given name, which is not touched until the marker is on disk. */
@@ -143,7 +143,7 @@ export function createDataImports(directories: DataDirectories) {
         return kept.key
       },
       async commit() {
-        await swap(copy ? basename(copy.path).slice(isAttached ? INSIDE.length : 0) : UNPACKED)
+        await swap(unused ? basename(unused.path).slice(isAttached ? INSIDE.length : 0) : UNPACKED)
         return (await exists(replaced)) ? replaced : undefined
       },
       async clear() {

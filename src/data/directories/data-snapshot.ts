@@ -7,7 +7,7 @@ import type { DataTree, TreeItem } from './data-tree.ts'
 import { firstPass, isUnchanged, listAll } from './first-pass.ts'
 import type { TreeEntry } from './tree-program.ts'
 
-/** A consistent copy of a data directory in a temporary file. The service has to stop only for the files that changed while it was made. */
+/** A consistent snapshot of a data directory in a temporary file. The service has to stop only for the files that changed while it was made. */
 export class DataSnapshot {
   readonly #root: string
   readonly #tree: DataTree
@@ -41,7 +41,7 @@ export class DataSnapshot {
     await this.#append(changed, this.#tree.withContent(changed), signal)
   }
 
-  /** Reads the completed copy. Each chunk is valid only until the next is requested. */
+  /** Reads the completed snapshot. Each chunk is valid only until the next is requested. */
   *items(): Generator<TreeItem> {
     const buffer = Buffer.allocUnsafe(BLOCK_BYTES)
     const file = this.#file

@@ -7,7 +7,7 @@ import type { TreeEntry } from './tree-program.ts'
 /** Both passes keep their entries in memory. A larger directory is copied in one pass. */
 const ENTRIES_MAX = 500_000
 
-/** What a first pass has copied: the stamp of each entry, or undefined if that copy cannot be trusted. */
+/** What a first pass has copied: the stamp of each entry, or undefined if that snapshot cannot be trusted. */
 export type CopiedEntries = ReadonlyMap<BytePath, string | undefined>
 
 /** The difference between a directory and its first pass. */

@@ -33,7 +33,7 @@ export function createIncomingMoves(
   const { remove, exists, replace, removeAll, renumber, putInPlace, install } = directories
   const aheadName = ({ id }: DirectoryMove): string => `${ARRIVING}-ahead-${id}`
 
-  /** Deletes incomplete copies, except those of the given move. */
+  /** Deletes incomplete transfers, except those of the given move. */
   const discard = async (directoryName: string, retained?: DirectoryMove): Promise<void> => {
     const isOf = (prefix: string) => (name: string) =>
       name.startsWith(prefix) && !(retained && name.endsWith(`-${retained.id}`))

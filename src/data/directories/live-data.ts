@@ -17,11 +17,11 @@ import type { DataDirectories } from './data-directories.ts'
 
 type LiveDataNeeds = Pick<DataDirectories, 'volumes' | 'hasVolumes' | 'directoryOf'>
 
-/** A backup's copy of a data directory, of which the first pass is done. */
+/** A backup's snapshot of a data directory, of which the first pass is done. */
 export interface Snapshot extends AsyncDisposable {
   /** Copies what has changed since. The service must be stopped. */
   complete(): Promise<void>
-  /** Streams the completed copy as a tar archive. Each chunk is valid only until the next is requested. */
+  /** Streams the completed snapshot as a tar archive. Each chunk is valid only until the next is requested. */
   archive(onNote: (note: string) => void): AsyncIterable<Uint8Array>
 }
 

@@ -36,7 +36,7 @@ export interface ServiceData extends OutgoingMoves, IncomingMoves, DataImports {
   archive(directoryName: string, onNote: (note: string) => void, options?: ArchiveOptions): AsyncIterable<Uint8Array>
   /** Lists the services that have a directory on this node, including removed services. */
   services(): Promise<string[]>
-  copies(directoryName: string): Promise<StoredDirectory[]>
+  listUnused(directoryName: string): Promise<StoredDirectory[]>
   /** Omits what it cannot determine before the signal is aborted. */
   measureUnused(unused: StoredDirectory, signal: AbortSignal): Promise<{ sizeBytes?: number; modifiedMs?: number }>
   deleteUnused(unused: StoredDirectory): Promise<void>
@@ -87,7 +87,7 @@ export function createServiceData(
       yield* writeArchive(root, items, { onNote })
     },
     services: async () => (root === undefined ? [] : (await namesIfAny(root)).filter(isServiceName)),
-    copies: (directoryName) => storedDirectories(directoryName, directoryOf(directoryName)),
+    listUnused: (directoryName) => storedDirectories(directoryName, directoryOf(directoryName)),
     measureUnused: (unused, signal) =>
       measureUnused(unused, signal)
         .catch(async () => {
@@ -107,7 +107,7 @@ export function createServiceData(
   }
 }
 
-/** Returns the disk space that a copy needs. Holes in sparse files and additional hard links take no space. */
+/** Returns the disk space that a duplicate needs. Holes in sparse files and additional hard links take no space. */
 async function sizeOf(directory: string): Promise<number> {
   let sizeBytes = 0
   for await (const entry of dataEntries(directory, { isInUse: true, skips: await skipsIn(directory) })) {

@@ -43,7 +43,7 @@ export async function storedDirectories(directoryName: string, directory: string
     ...named(siblings, parent, REPLACED, 'replaced'),
     ...named(inside, directory, INSIDE + REPLACED, 'replaced'),
   ]
-  const copies: StoredDirectory[] = []
+  const directories: StoredDirectory[] = []
   for (const candidate of candidates) {
     // Only the data directory itself may be a link to another disk.
     const path = candidate.path === directory ? `${directory}/` : candidate.path
@@ -55,7 +55,7 @@ export async function storedDirectories(directoryName: string, directory: string
       .update(`${directoryName} ${stats.ino} ${stats.birthtimeNs}`)
       .digest('hex')
       .slice(0, 8)
-    copies.push({
+    directories.push({
       ...candidate,
       directoryName,
       key,
@@ -63,7 +63,7 @@ export async function storedDirectories(directoryName: string, directory: string
       modifiedMs: Number(stats.mtimeMs),
     })
   }
-  return copies
+  return directories
 }
 
 /** Such files have had their key since their instance ran. */

@@ -21,7 +21,7 @@ export type TreeRequest =
   | { action: 'folder'; path: BytePath }
   /** Sends the current entry and content of each file that still exists. */
   | { action: 'read'; paths: readonly BytePath[] }
-  /** Applies a directory of changes to an earlier copy, and leaves the changes intact, so that it can be repeated. */
+  /** Applies a directory of changes to an earlier snapshot, and leaves the changes intact, so that it can be repeated. */
   | { action: 'merge'; changes: BytePath; copy: BytePath; removed: readonly BytePath[] }
 
 /** Each is sent as JSON, after its length in four bytes. An empty one ends a response, and is also sent when the program is ready. */
@@ -138,7 +138,7 @@ export async function treeProgram(): Promise<void> {
     withFile(path, (descriptor, stats) => sendContent(descriptor, fileEntry(path, stats)))
   }
 
-  /** A file that cannot be read has no head. The copy that follows reports it. */
+  /** A file that cannot be read has no head. The pass that follows reports it. */
   function headOf(path: BytePath, headBytes: number): string | undefined {
     if (headBytes === 0) return undefined
 
@@ -178,7 +178,7 @@ export async function treeProgram(): Promise<void> {
     const { backup, DatabaseSync } = process.getBuiltinModule('node:sqlite')
     const database = new DatabaseSync(absolute(path), { readOnly: true, timeout: LOCK_WAIT_MS })
     try {
-      // Without a read transaction, every write would restart the copy.
+      // Without a read transaction, every write would restart the backup.
       database.exec('BEGIN; PRAGMA schema_version')
       await backup(database, copy, { rate: 2 ** 30 })
     } finally {
@@ -215,7 +215,7 @@ export async function treeProgram(): Promise<void> {
     for (const [path, stats] of walk('', skipped)) {
       const mode = sqliteMode(path)
       if (!mode || !(await sendDatabase(path, stats, mode === 'wal'))) sendFile(path)
-      // The copy includes these files, and they would corrupt it.
+      // The snapshot includes these files, and they would corrupt it.
       else for (const suffix of ['-journal', '-shm', '-wal']) skipped.add(path + suffix)
     }
   }

@@ -45,10 +45,10 @@ export class ReplicaDisk {
     const { data, clock, log } = this.#needs
     try {
       const sizes = new Map<string, number>()
-      for (const copy of await this.#expendable()) {
-        if (isWorking && (this.expiresMs(copy) ?? Infinity) <= clock.wallMs())
-          await this.#delete(copy, 'it has expired')
-        else sizes.set(copy.key, this.#sizes.get(copy.key) ?? (await this.#sizeOf(copy)))
+      for (const unused of await this.#expendable()) {
+        if (isWorking && (this.expiresMs(unused) ?? Infinity) <= clock.wallMs())
+          await this.#delete(unused, 'it has expired')
+        else sizes.set(unused.key, this.#sizes.get(unused.key) ?? (await this.#sizeOf(unused)))
       }
       this.#sizes = sizes
     } catch (error) {
@@ -58,8 +58,8 @@ export class ReplicaDisk {
   }
 
   /** Data inside the data directory never expires, because a running server could redirect its deletion with a symbolic link. */
-  expiresMs(copy: StoredDirectory): number | undefined {
-    const record = copy.isInside ? undefined : this.#recordOf(copy)
+  expiresMs(unused: StoredDirectory): number | undefined {
+    const record = unused.isInside ? undefined : this.#recordOf(unused)
     return record && record.setAsideMs + REDUNDANT_KEPT_MS
   }
 
@@ -82,8 +82,8 @@ export class ReplicaDisk {
     const service = this.#service
     const neededBytes = cloneBytes(dataBytes)
     const freeBytes = (): Promise<number> => this.#needs.data.freeBytes(service)
-    for (const copy of await this.#expendable())
-      if ((await freeBytes()) < neededBytes) await this.#delete(copy, 'a clone needs its room')
+    for (const unused of await this.#expendable())
+      if ((await freeBytes()) < neededBytes) await this.#delete(unused, 'a clone needs its room')
     const leftBytes = await freeBytes()
     if (leftBytes < neededBytes)
       throw new Error(
@@ -92,13 +92,13 @@ export class ReplicaDisk {
   }
 
   async #setAside(): Promise<StoredDirectory[]> {
-    return (await this.#needs.data.copies(this.#service)).filter(({ kind }) => kind === 'replaced')
+    return (await this.#needs.data.listUnused(this.#service)).filter(({ kind }) => kind === 'replaced')
   }
 
   async #expendable(): Promise<StoredDirectory[]> {
     if (!this.#needs.mark()?.redundant?.length) return []
-    const copies = (await this.#setAside()).filter((copy) => this.#recordOf(copy))
-    return copies.sort((a, b) => (this.#recordOf(a)?.dataId ?? 0) - (this.#recordOf(b)?.dataId ?? 0))
+    const directories = (await this.#setAside()).filter((unused) => this.#recordOf(unused))
+    return directories.sort((a, b) => (this.#recordOf(a)?.dataId ?? 0) - (this.#recordOf(b)?.dataId ?? 0))
   }
 
   /** Returns the record of set-aside data only if it is expendable. */
@@ -108,15 +108,15 @@ export class ReplicaDisk {
     return record && from <= record.dataId && record.dataId <= to ? record : undefined
   }
 
-  async #sizeOf(copy: StoredDirectory): Promise<number> {
-    return (await this.#needs.data.measureUnused(copy, AbortSignal.timeout(MEASURE_MS_MAX))).sizeBytes ?? 0
+  async #sizeOf(unused: StoredDirectory): Promise<number> {
+    return (await this.#needs.data.measureUnused(unused, AbortSignal.timeout(MEASURE_MS_MAX))).sizeBytes ?? 0
   }
 
-  async #delete(copy: StoredDirectory, reason: string): Promise<void> {
-    await this.#needs.data.deleteUnused(copy)
+  async #delete(unused: StoredDirectory, reason: string): Promise<void> {
+    await this.#needs.data.deleteUnused(unused)
     this.#needs.log.info(`Deleted a former primary's data, because ${reason}`, {
       service: this.#service,
-      path: copy.path,
+      path: unused.path,
     })
   }
 }

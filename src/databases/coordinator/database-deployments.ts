@@ -24,7 +24,7 @@ export const databaseDeployments: DeploymentFeature = {
     }
   },
   status(service): StatusPart {
-    const replication = replicationStatus(service.plan, service.reportOf, service.isOnline, service.bestCopy)
+    const replication = replicationStatus(service.plan, service.reportOf, service.isOnline, service.bestSourceText)
     const { problem } = replication ?? {}
     return {
       fields: { replication, hasActivity: hasActivity(service.artifact) || undefined },

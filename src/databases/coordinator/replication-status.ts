@@ -41,7 +41,7 @@ export function replicationStatus(
   plan: ServicePlan,
   reportOf: (nodeId: NodeId) => AssignmentReport | undefined,
   isOnline: (nodeId: NodeId) => boolean,
-  bestCopy: ObservedDatabase['bestCopy'] = () => undefined,
+  bestSourceText: ObservedDatabase['bestSourceText'] = () => undefined,
 ): ReplicationStatus | undefined {
   const { database } = deploymentOf(plan)
   if (!database) return undefined
@@ -61,7 +61,7 @@ export function replicationStatus(
   const { waitingMs = 0 } = primary?.state === 'primary' ? primary : {}
   const writesWaitingMs = waitingMs >= WAITING_MS.reported ? waitingMs : undefined
   const problem = isRunning
-    ? withWaiting(service, problemOf({ plan, replication, copies, reports, bestCopy }), writesWaitingMs)
+    ? withWaiting(service, problemOf({ plan, replication, copies, reports, bestSourceText }), writesWaitingMs)
     : undefined
   const withOutlook = (copy: Copy): Copy => ({
     ...copy,
@@ -144,8 +144,8 @@ interface ObservedDatabase {
   /** The primary comes first, followed by the standbys in the order of `replication.standbys`. */
   copies: readonly Copy[]
   reports: Reports
-  /** See `LostDataAdvice.bestCopy`. */
-  bestCopy: () => string | undefined
+  /** See `LostDataAdvice.bestSourceText`. */
+  bestSourceText: () => string | undefined
 }
 
 /** Explains why a database lacks a serving primary or a full set of streaming standbys, if it does. */
@@ -208,11 +208,11 @@ function promotionObstacle({ plan, replication, copies, reports }: ObservedDatab
   return isElectionSlow ? 'a standby has not finished replaying its log' : undefined
 }
 
-function noPrimaryRemedy({ replication, copies, bestCopy }: ObservedDatabase): string {
+function noPrimaryRemedy({ replication, copies, bestSourceText }: ObservedDatabase): string {
   // An unfinished clone fails for lack of a primary, and could not replace it.
   const isComplete = ({ nodeId }: Copy): boolean => standbyOn(replication, nodeId)?.state !== 'cloning'
   const brokenNodes = copies.filter((copy) => isBroken(copy) && isComplete(copy)).map(({ nodeId }) => nodeId)
-  return [`Bring back ${brokenNodes.join(' or ')}`, bestCopy()].filter(Boolean).join('. ')
+  return [`Bring back ${brokenNodes.join(' or ')}`, bestSourceText()].filter(Boolean).join('. ')
 }
 
 /** Whether there are enough standbys, all of them are streaming, and the planner has nothing left to do. */

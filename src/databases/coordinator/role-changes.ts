@@ -62,7 +62,7 @@ export class RoleChanges {
             state !== 'cloning' && online.has(nodeId) && reports.report(nodeId)?.state !== 'missing',
         )
       )
-        return `no node that is online has a complete copy. ${this.#needs.reconciler.advice.bestCopy(service) ?? 'Start one'}`
+        return `no node that is online has a complete copy. ${this.#needs.reconciler.advice.bestSourceText(service) ?? 'Start one'}`
       if (!acceptsLoss)
         return `${obstacle}. To promote the best standby although it may lack confirmed commits, use --accept-loss`
       return beginChange(replication, { kind: 'forced' }, this.#wallMs)

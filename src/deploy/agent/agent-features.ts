@@ -47,7 +47,7 @@ export interface AgentReplicas {
   /** Returns the node's data, wrapped so that the replicas learn of every restore and import. */
   watchedData(): ServiceData
   /** Returns when set-aside data will be deleted, if that is certain. */
-  expiresMs(copy: StoredDirectory): number | undefined
+  expiresMs(unused: StoredDirectory): number | undefined
   report(service: string): ReplicaReport | undefined
   /** Returns undefined for a service that it does not run. */
   routesOf(service: string): ReplicaRoutes | undefined

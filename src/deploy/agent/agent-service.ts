@@ -63,7 +63,7 @@ export interface AgentServiceNeeds {
   take(signed: SignedPlan): Promise<{ revision: number }>
   control(service: string, action: ControlAction, by: string): Promise<void>
   host: Pick<ServiceHost, 'measure' | 'reclaimMemory' | 'visitPages' | 'recheckPages'>
-  copies: Pick<NodeUnusedData, 'list' | 'restore' | 'delete' | 'erase'>
+  unusedData: Pick<NodeUnusedData, 'list' | 'restore' | 'delete' | 'erase'>
   run(service: string, command: ServiceCommand, signal: AbortSignal): AsyncIterable<CommandEvent>
   /** Exports or imports a service's data, as a command whose output or input is the archive. */
   transfer(
@@ -101,7 +101,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       },
     })
   // Users go through the coordinator, which knows where a stopped service has its data.
-  const copyMethod = (action: 'restore' | 'delete') =>
+  const unusedDataMethod = (action: 'restore' | 'delete') =>
     method({
       description: `${action === 'restore' ? 'Restores' : 'Deletes'} an unused data directory of a service; called by the leader`,
       ...FOR_ADMINS,
@@ -110,7 +110,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
       result: z.object({}),
       async handler({ service_name: service, id, is_pinned: isPinned }, { caller }) {
         requireLeader(caller, `deploy_agent/${action}_copy`, 'orchestrator', needs.membership)
-        await needs.copies[action](service, id, isPinned)
+        await needs.unusedData[action](service, id, isPinned)
         return {}
       },
     })
@@ -187,11 +187,11 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         result: z.object({ copies: z.array(UNUSED_DIRECTORY) }),
         async handler({ service_name: service, pinned }, { caller }) {
           requireService(caller, 'deploy_agent/list_copies', 'orchestrator', 'coordinator')
-          return { copies: await needs.copies.list(service, pinned) }
+          return { copies: await needs.unusedData.list(service, pinned) }
         },
       }),
-      restore_copy: copyMethod('restore'),
-      delete_copy: copyMethod('delete'),
+      restore_copy: unusedDataMethod('restore'),
+      delete_copy: unusedDataMethod('delete'),
       erase_project: method({
         description: 'Deletes the data and the build caches of a deleted project or preview; called by the leader',
         ...FOR_ADMINS,
@@ -200,7 +200,7 @@ export function createAgentService(needs: AgentServiceNeeds, options: { software
         result: z.object({}),
         async handler({ project, directories }, { caller }) {
           requireLeader(caller, 'deploy_agent/erase_project', 'orchestrator', needs.membership)
-          for (const directory of directories) await needs.copies.erase(directory)
+          for (const directory of directories) await needs.unusedData.erase(directory)
           await needs.removeBuildCaches?.(project)
           return {}
         },

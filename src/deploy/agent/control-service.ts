@@ -35,7 +35,7 @@ function whyNot(
   if (failure !== undefined) return failure
   if (waitsForLease)
     return `it is a singleton, and the node does not hold its lease. For details, run: p2p why ${service}`
-  // Only the coordinator knows which copies of the data are left.
+  // Only the coordinator knows which sources of the data are left.
   if (lacksData)
     return `${lostData(service, nodeId).text}: ${copyBackText(service, nodeId)}, or see: p2p why ${service}`
   return waitsFor === undefined ? undefined : `it is waiting for service ${waitsFor}`

@@ -94,7 +94,7 @@ export class DeployAgent implements Component {
   readonly #moves: DataMoves
   readonly #leases: NodeLeases
   readonly #transfers: DataTransfers
-  readonly #copies: NodeUnusedData
+  readonly #unusedData: NodeUnusedData
   readonly #replicas: AgentReplicas
   readonly #buckets: AgentBuckets
   readonly #tasks: AgentTasks
@@ -168,12 +168,12 @@ export class DeployAgent implements Component {
       users,
       requireIdle: (...names) => this.#commands.requireIdle(...names),
     })
-    const exclusively = (service: string, work: () => Promise<void>) => this.#commands.changeCopies(service, work)
-    this.#copies = new NodeUnusedData({
+    const exclusively = (service: string, work: () => Promise<void>) => this.#commands.changeUnusedData(service, work)
+    this.#unusedData = new NodeUnusedData({
       ...shared,
       users,
       exclusively,
-      expiresMs: (copy) => this.#replicas.expiresMs(copy),
+      expiresMs: (unused) => this.#replicas.expiresMs(unused),
     })
     this.#leases = new NodeLeases({
       ...shared,
@@ -203,7 +203,7 @@ export class DeployAgent implements Component {
         take: (signed) => this.#planQueue.run(() => this.#plan.accept(signed)),
         control: (service, action, by) =>
           controlService(shared, this.#reconcilers.get(service), { service, action, by }),
-        copies: this.#copies,
+        unusedData: this.#unusedData,
         run: (service, command, signal) => commandOutput({ ...needs, host, running }, service, command, signal),
         transfer: (service, direction, signal, options) => {
           const runCommand = (_service: string, command: HostCommand) =>
@@ -241,7 +241,7 @@ export class DeployAgent implements Component {
     await Promise.all([this.#transfers.stop(), this.#tasks.stop()])
     await Promise.all([this.#prefetcher, ...this.#reconcilers.values()].map((each) => each.stop()))
     this.#buckets.stop()
-    await this.#copies.settled
+    await this.#unusedData.settled
     await this.#reports.stop()
     await Promise.all([...this.#releases.values()].map((runner) => runner.stop()))
     await this.#planQueue.settled
@@ -265,7 +265,7 @@ export class DeployAgent implements Component {
 
   report(): PlanReport {
     const { messaging } = this.#needs
-    const unusedData = this.#copies.unused()
+    const unusedData = this.#unusedData.unused()
     const written = reportedData(this.#needs.writes?.list() ?? [])
     return {
       nodeId: this.#identity.nodeId,
@@ -395,7 +395,7 @@ export class DeployAgent implements Component {
     const places = JSON.stringify(
       [...desired.values()].map(({ service, instances, move }) => [service, instances, move]),
     )
-    if (places !== this.#scannedFor) this.#copies.rescan()
+    if (places !== this.#scannedFor) this.#unusedData.rescan()
     this.#scannedFor = places
     this.#reports.request()
   }
@@ -455,7 +455,7 @@ export class DeployAgent implements Component {
     if (reconciler.isDone && this.#reconcilers.get(reconciler.service) === reconciler) {
       this.#reconcilers.delete(reconciler.service)
       this.#collectGarbage(() => this.#deleteState(reconciler))
-      this.#copies.rescan()
+      this.#unusedData.rescan()
     }
     this.#reports.request()
   }

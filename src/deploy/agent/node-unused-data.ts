@@ -162,7 +162,7 @@ export class NodeUnusedData {
     const { data } = this.#needs
     const found: StoredDirectory[] = []
     for (const name of directory === undefined ? await data.services() : [directory])
-      found.push(...(await data.copies(name)))
+      found.push(...(await data.listUnused(name)))
     return found
   }
 

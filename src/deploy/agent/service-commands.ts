@@ -23,7 +23,7 @@ export interface ServiceCommandsNeeds {
 export class ServiceCommands {
   readonly #needs: ServiceCommandsNeeds
   /** Services whose unused data is being restored or deleted. */
-  readonly #changingCopies = new Set<string>()
+  readonly #changingUnusedData = new Set<string>()
   /** Number of running `p2p exec` commands by service. */
   readonly #counts = new Map<string, number>()
 
@@ -44,7 +44,7 @@ export class ServiceCommands {
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
     }
     const directories = assignment ? directoriesOf(assignment.deployment) : [service]
-    if (directories.some((directory) => this.#changingCopies.has(directory))) {
+    if (directories.some((directory) => this.#changingUnusedData.has(directory))) {
       const message = `Unused data of ${service} is being restored or deleted. Run the command when that has finished`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service })
     }
@@ -72,7 +72,7 @@ export class ServiceCommands {
   }
 
   /** Restores or deletes unused data. Like a transfer, this counts as a command. The service need not be in this node's plan. */
-  async changeCopies(directory: string, work: () => Promise<void>): Promise<void> {
+  async changeUnusedData(directory: string, work: () => Promise<void>): Promise<void> {
     const users = this.#needs.users.of(directory)
     const isMoving = users.some(({ move }) => move?.state === 'copying')
     const isBusy = (name: string): boolean => this.#counts.has(name) || this.#needs.state.run(name)?.state === 'running'
@@ -81,11 +81,11 @@ export class ServiceCommands {
       throw new DeployError('P2P_DEPLOY_BUSY', message, { service: directory })
     }
     this.#add(directory, 1)
-    this.#changingCopies.add(directory)
+    this.#changingUnusedData.add(directory)
     try {
       await work()
     } finally {
-      this.#changingCopies.delete(directory)
+      this.#changingUnusedData.delete(directory)
       this.#add(directory, -1)
       this.#wake(directory)
     }

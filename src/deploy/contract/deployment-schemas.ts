@@ -413,7 +413,7 @@ export const DEPLOYMENT_STATUS = z
           group: describe(z.array(z.string()).optional(), 'All services of the move, if there are several'),
           /**
            * In state `copying`, the service is stopped while the target node fetches its files. In state `over`, the service runs on the target
-           * node and the source node removes the old copy. In state `cancelled`, the service runs on the source node again.
+           * node and the source node removes the old data. In state `cancelled`, the service runs on the source node again.
            */
           state: z.enum(['copying', 'over', 'cancelled']),
           /** Size of the data when the move began. */

@@ -67,7 +67,7 @@ const RELEASE = z.object({
 /** A node's progress in a move. */
 const MOVE = z.object({
   id: z.string().max(64),
-  /** `aside`: the old copy is staged. `here`: the data is in place on this node. `dropped`: the old copy has been deleted. */
+  /** `aside`: the old data is staged. `here`: the data is in place on this node. `dropped`: the old data has been deleted. */
   state: z.enum(['copying', 'aside', 'here', 'dropped']),
   copiedBytes: COUNT,
   /** Increases with every entry and byte received, and on the source node while volumes are staged. */

@@ -18,7 +18,7 @@ export type DrainState = 'draining' | 'drained'
  * the call returns. Each change is an operation on the service's project, and throws P2P_DEPLOY_BUSY if it does not get its turn.
  */
 export interface Orchestrator {
-  readonly copies: UnusedDataAdmin
+  readonly unusedData: UnusedDataAdmin
   /** Returns the status of every service, or only of the named services that are deployed. */
   list(services?: readonly string[]): DeploymentStatus[]
   /** Returns the desired number of instances of every service, which is 0 for a job. Much cheaper than `list`. */
@@ -52,8 +52,8 @@ export interface Orchestrator {
    */
   remove(service: string, by: string): Promise<void>
   /**
-   * Moves a service and its data to another node: stops the service, copies its files and starts it on the target. The old copy is retained
-   * until the service is running. Moving it back during the copy cancels the move. Resolves once the move has started; use `get` to track
+   * Moves a service and its data to another node: stops the service, copies its files and starts it on the target. The old data is retained
+   * until the service is running. Moving it back while it copies cancels the move. Resolves once the move has started; use `get` to track
    * progress.
    * @throws {DeployError} P2P_DEPLOY_REFUSED; P2P_ARTIFACT_NO_ROOM with the required and available sizes
    */

@@ -74,7 +74,7 @@ export class PlanRecovery implements ClusterRecovery {
     const { plans, silent } = await this.#collectPlans()
     const [first] = silent
     if (choice === 'nodes' && first) {
-      const message = `Node ${first.node_id} has not reported what it is running: ${first.reason}. Try again, or keep the services from the ${RECOVERY_WORDS[recovery.source].copy}`
+      const message = `Node ${first.node_id} has not reported what it is running: ${first.reason}. Try again, or keep the services from the ${RECOVERY_WORDS[recovery.source].origin}`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { nodes: silent.map(({ node_id }) => node_id) })
     }
     await reconciler.recover(async (continueFrom) => {

@@ -48,18 +48,18 @@ export class ClusterUnusedData implements UnusedDataAdmin {
 
   async list(directory?: string): ReturnType<UnusedDataAdmin['list']> {
     const { reconciler } = this.#needs
-    const copies: UnusedDirectory[] = []
+    const directories: UnusedDirectory[] = []
     const silent: { node_id: NodeId; reason: string }[] = []
     await Promise.all(
       reconciler.planNodes().map(({ nodeId }) =>
         this.#listOn(nodeId, directory).then(
-          (found) => copies.push(...found),
+          (found) => directories.push(...found),
           (error: unknown) => silent.push({ node_id: nodeId, reason: messageOf(error) + this.#lastKnown(nodeId) }),
         ),
       ),
     )
     return {
-      copies: copies.sort((a, b) => a.service.localeCompare(b.service) || b.modified_ms - a.modified_ms),
+      copies: directories.sort((a, b) => a.service.localeCompare(b.service) || b.modified_ms - a.modified_ms),
       silent_nodes: silent.sort((a, b) => a.node_id.localeCompare(b.node_id)),
     }
   }
@@ -80,7 +80,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
 
     const lists = await Promise.all([...directories].sort().map((directory) => this.list(directory)))
     const silent = new Map(lists.flatMap((each) => each.silent_nodes).map((node) => [node.node_id, node]))
-    return { copies: lists.flatMap(({ copies }) => copies), silent_nodes: [...silent.values()] }
+    return { copies: lists.flatMap((each) => each.copies), silent_nodes: [...silent.values()] }
   }
 
   /**
@@ -109,7 +109,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
       const { data } = MEASURED.safeParse(response)
       return data && { sizeBytes: data.size_bytes, hasData: data.has_data ?? data.size_bytes > 0 }
     }
-    return listVolumes({ ...this.#needs, copies: this, measure, isMeasured })
+    return listVolumes({ ...this.#needs, unusedData: this, measure, isMeasured })
   }
 
   async restore(directory: string, id: string, by: string, from?: NodeId): Promise<void> {

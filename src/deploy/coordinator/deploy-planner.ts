@@ -10,7 +10,7 @@ import type { EngineCheck } from './engine-check.ts'
 import { withEmptyStart, withOnlyBackups } from './volume-checks.ts'
 
 export interface DeployPlannerNeeds extends DeploymentPreviewNeeds {
-  copies: UnusedDataAdmin & Pick<ClusterUnusedData, 'refreshWritten'>
+  unusedData: UnusedDataAdmin & Pick<ClusterUnusedData, 'refreshWritten'>
   retained: RetainedBundles
   checkEngines: EngineCheck
   /** Adds what can be said only about the whole cluster. @param plans all services, as they would be after the deploy */
@@ -28,8 +28,8 @@ export class DeployPlanner {
   }
 
   async plan(request: DeployRequest): Promise<PreparedDeployment> {
-    const { clock, state, copies, reviewPlan } = this.#needs
-    await copies.refreshWritten([request.service])
+    const { clock, state, unusedData, reviewPlan } = this.#needs
+    await unusedData.refreshWritten([request.service])
     const prepared = await this.prepare(request)
     if (prepared.preview.refusals.length > 0) return prepared
     const current = state.plan(request.service)
@@ -77,7 +77,7 @@ export class DeployPlanner {
     const left = state.dataLeftOn(service)
     if (state.plan(service) || state.formerProjectOf(service) || left.length === 0 || !lastBackupOf(service))
       return false
-    const { copies, silent_nodes: silent } = await this.#needs.copies.list(service)
+    const { copies, silent_nodes: silent } = await this.#needs.unusedData.list(service)
     return ![...copies, ...silent].some(({ node_id: nodeId }) => left.includes(nodeId))
   }
 

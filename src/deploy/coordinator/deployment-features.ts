@@ -57,8 +57,8 @@ export interface ObservedService {
   reports: ReadonlyMap<NodeId, PlanReport>
   reportOf: (nodeId: NodeId) => AssignmentReport | undefined
   isOnline: (nodeId: NodeId) => boolean
-  /** See `LostDataAdvice.bestCopy`. */
-  bestCopy: () => string | undefined
+  /** See `LostDataAdvice.bestSourceText`. */
+  bestSourceText: () => string | undefined
 }
 
 export interface StatusPart {

@@ -6,7 +6,7 @@ import type { DesiredState } from './desired-state.ts'
 
 export interface VolumeListNeeds {
   state: Pick<DesiredState, 'plans' | 'directories'>
-  copies: Pick<UnusedDataAdmin, 'list'>
+  unusedData: Pick<UnusedDataAdmin, 'list'>
   /** Resolves to undefined if the node does not answer in time. */
   measure: (directory: string, nodeId: NodeId) => Promise<{ sizeBytes: number; hasData: boolean } | undefined>
   lastBackupOf: (directory: string) => string | undefined
@@ -15,7 +15,7 @@ export interface VolumeListNeeds {
 
 /** Joins the data directories that services use with the unused data that the nodes find on their disks. */
 export async function listVolumes(needs: VolumeListNeeds): ReturnType<UnusedDataAdmin['listAll']> {
-  const { state, copies, measure, lastBackupOf, isMeasured = () => true } = needs
+  const { state, unusedData, measure, lastBackupOf, isMeasured = () => true } = needs
   const plans = state.plans()
   const used = dataDirectories(plans)
   const records = new Map(state.directories().map((record) => [record.directory, record]))
@@ -48,9 +48,9 @@ export async function listVolumes(needs: VolumeListNeeds): ReturnType<UnusedData
         rows.push({ ...entry, size_bytes: size?.sizeBytes ?? null })
     }
   })
-  const [unused] = await Promise.all([copies.list(), ...measuring])
+  const [unused] = await Promise.all([unusedData.list(), ...measuring])
   for (const { service: directory, node_id: nodeId, kind, id, size_bytes: sizeBytes } of unused.copies) {
-    // The backups of a directory that is in use elsewhere do not hold this copy.
+    // The backups of a directory that is in use elsewhere do not hold this data.
     const lastBackup = kind === 'left-behind' && !used.has(directory) ? lastBackupOf(directory) : undefined
     rows.push({ ...row(directory, nodeId, kind), size_bytes: sizeBytes, copy_id: id, last_backup: lastBackup })
   }

@@ -120,7 +120,7 @@ function featureParts(input: StatusInput, allReports: readonly NodeReport[]): St
     reports,
     reportOf: (nodeId) => allReports.find((each) => each.nodeId === nodeId)?.report,
     isOnline: (nodeId) => reports.has(nodeId) || isExpected(nodeId),
-    bestCopy: () => input.advice?.bestCopy(plan.service),
+    bestSourceText: () => input.advice?.bestSourceText(plan.service),
   }
   return features.flatMap((feature) => feature.status?.(observed) ?? [])
 }

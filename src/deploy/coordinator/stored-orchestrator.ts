@@ -84,8 +84,8 @@ export class StoredOrchestrator
     this.#planner = new DeployPlanner(needs, this.#preview)
   }
 
-  get copies(): UnusedDataAdmin {
-    return this.#needs.copies
+  get unusedData(): UnusedDataAdmin {
+    return this.#needs.unusedData
   }
 
   plan(request: DeployRequest): Promise<PreparedDeployment> {

@@ -11,13 +11,13 @@ export type BackupDating = 'age' | 'time'
 
 /** Knows the standbys and backups, which the planner does not. It returns undefined if a service has neither. */
 export interface LostDataAdvice {
-  /** Says in whole sentences how to continue with the best copy, if the data in use is lost. */
-  bestCopy(service: string, dating?: BackupDating): string | undefined
+  /** Says in whole sentences how to continue from the best source, if the data in use is lost. */
+  bestSourceText(service: string, dating?: BackupDating): string | undefined
   /** Returns the remedy of a `DataProblem`, if the service's data is lost or offline. */
   remedy(service: string, dating?: BackupDating): string | undefined
 }
 
-/** Replaces the planner's advice to start without the data, if a copy of it is left. */
+/** Replaces the planner's advice to start without the data, if it can be recovered. */
 export function withBestRemedy<Placement extends { problems: readonly string[]; dataProblem?: DataProblem }>(
   service: string,
   placement: Placement,

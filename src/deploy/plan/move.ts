@@ -6,7 +6,7 @@ import { NodeCapacity } from './node-capacity.ts'
 import { isPreview, outdatedRemedy, outdatedText, type PlanNode } from './plan-node.ts'
 import { deploymentOf, type ServicePlan } from './service-plan.ts'
 
-/** Returns a copy of the plan without the move and its progress fields. */
+/** Returns a clone of the plan without the move and its progress fields. */
 export function withoutMove(plan: ServicePlan): ServicePlan {
   const {
     move: _move,

@@ -40,7 +40,7 @@ export interface ServicePlan {
   /** The furthest position that the data transfer has reached, and how long ago it last advanced. Reset when the coordinator restarts. */
   moveWatch?: { position: number; idleMs: number }
   /**
-   * Set once the service has been healthy on the target node. From then on, the target node's copy of the data may be newer than the source
+   * Set once the service has been healthy on the target node. From then on, the target node's data may be newer than the source
    * node's.
    */
   hasRunAfterMove?: true

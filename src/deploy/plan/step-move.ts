@@ -35,7 +35,7 @@ function progressOf({ id }: DataMove, report: AssignmentReport | undefined): Mov
 }
 
 /**
- * Advances every move, or rolls it back if it cannot finish. The old copy is deleted only after the service has been healthy on the target node
+ * Advances every move, or rolls it back if it cannot finish. The old data is deleted only after the service has been healthy on the target node
  * for `healthyMs`. The services of a group take each of these steps together.
  */
 export function stepMoves(plans: readonly ServicePlan[], facts: MoveFacts, elapsedMs: number): readonly ServicePlan[] {
@@ -106,7 +106,7 @@ function hasEnded({ move, service }: MovingPlan, facts: MoveFacts): boolean {
   const target = facts.report(move.to, service)
   const isTargetDone = progressOf(move, target)?.state === 'dropped' || facts.isGone(move.to) || !!target?.failure
   const sourceState = progressOf(move, source)?.state
-  // If the target is lost before the source has deleted its copy, that copy may be the last one. Ending the move leaves it on the source.
+  // If the target is lost before the source has deleted its data, that may be all that is left. Ending the move leaves it on the source.
   const isUnconfirmed = target !== undefined && progressOf(move, target)?.state !== 'here'
   const isTargetLost =
     facts.isGone(move.to) || (isUnconfirmed && (target.failure !== undefined || source !== undefined))
@@ -115,7 +115,7 @@ function hasEnded({ move, service }: MovingPlan, facts: MoveFacts): boolean {
 
 interface CopyStep {
   plan: ServicePlan
-  /** Whether the service no longer needs its old copy. */
+  /** Whether the service no longer needs its old data. */
   isReady?: boolean
   failure?: string | undefined
 }

@@ -57,7 +57,7 @@ export class GatewayRecovery implements HostRecovery {
     const { newer, hasSignedPlan, removed, silent } = await this.#survey()
     const [unknown] = silent
     if (isAdopting && unknown && !hasSignedPlan) {
-      const message = `Cannot determine the hosts on gateway ${unknown.node_id}: ${unknown.reason}. Try again, or use the hosts from the ${RECOVERY_WORDS[recovery.source].copy}: p2p recovery confirm --hosts backup`
+      const message = `Cannot determine the hosts on gateway ${unknown.node_id}: ${unknown.reason}. Try again, or use the hosts from the ${RECOVERY_WORDS[recovery.source].origin}: p2p recovery confirm --hosts backup`
       throw new DeployError('P2P_DEPLOY_BUSY', message, { nodes: silent.map(({ node_id }) => node_id) })
     }
     const [newest] = newer

@@ -14,7 +14,7 @@ export interface HostsChange {
   isFromFlags?: boolean
   /** Returns the services that served the pages of a service so far. By default, that is only the service itself. */
   formerServices?: (service: string) => readonly string[]
-  /** Returns the service of production that a service of an environment is a copy of. */
+  /** Returns the service of production that a service of an environment is a variant of. */
   originalOf?: (service: string) => string | undefined
 }
 
@@ -58,14 +58,14 @@ export function lostRules(change: HostsChange): LostRules[] {
     const hostsOf = (services: readonly (string | undefined)[]): Host[] =>
       hosts.filter((each) => each.service !== undefined && services.includes(each.service) && each.port === host.port)
     const own = hostsOf(formerServices(service))
-    const isCopy = own.length === 0
-    const candidates = isCopy ? hostsOf([originalOf?.(service)]) : own
+    const isVariant = own.length === 0
+    const candidates = isVariant ? hostsOf([originalOf?.(service)]) : own
     // A host that serves only some of the pages says nothing about the others.
     const complete = candidates.filter((source) => servesPagesOf(source, host))
     const sources = complete.length > 0 ? complete : candidates
     const { login } = routes.findLast((route) => route.host === shown) ?? {}
     // An environment has other visitors than production, so any login will do.
-    if (isCopy && (login !== undefined || tables.after.isRestricted(host))) return []
+    if (isVariant && (login !== undefined || tables.after.isRestricted(host))) return []
 
     const gapsBySource = sources.map((source) => gapsOf(tables, source, host, Boolean(login)))
     const [gap] = gapsBySource[isNew ? 0 : sources.indexOf(current)] ?? []
@@ -78,7 +78,7 @@ export function lostRules(change: HostsChange): LostRules[] {
       return { service, message: `${problem}, which this deploy removes. ${choice}`, isIntended: false }
     }
     if (login === null) return { service, message: `${problem}, because it has "login: none"`, isIntended: true }
-    const fix = isCopy ? 'To protect it, add "login: viewer" in this environment' : fixFor(gap, change, service)
+    const fix = isVariant ? 'To protect it, add "login: viewer" in this environment' : fixFor(gap, change, service)
     const wayOut = `To make it public, use ${loginSetting('none', change)}`
     return { service, message: `${problem}. ${fix}. ${wayOut}`, isIntended: false }
   })

@@ -132,7 +132,7 @@ async function passWithBody(needs: Needs, incoming: ProxiedRequest, tunnel: Tunn
 
 /**
  * Passes a request for a file with a hash in its name. The page that refers to it may come from another version, so a
- * missing file is taken from the gateway's copies, or else from other nodes, which may run that version.
+ * missing file is taken from the gateway's retained files, or else from other nodes, which may run that version.
  */
 async function passAsset(needs: Needs, request: ProxiedRequest, first: Tunnel, nodesMax: number): Promise<void> {
   const { tunnels } = needs
@@ -148,7 +148,7 @@ async function passAsset(needs: Needs, request: ProxiedRequest, first: Tunnel, n
       const isPassed = await exchange(needs, request, tunnel, { inspector })
       if (isPassed) return asset.retain()
 
-      const isSent = await asset.sendCopy()
+      const isSent = await asset.sendRetained()
       if (isSent || !next) return
       tunnel = await tunnels.open(service, next)
     }

@@ -40,7 +40,7 @@ export interface FileProtectionNeeds {
   scopes: Pick<ProjectScopes, 'ruleScopeOf'>
   /** Returns the size of a service's last full backup. */
   dataBytesOf: (service: string) => number | undefined
-  /** Stores a copy of a bundle with another manifest. @returns its digest */
+  /** Stores a duplicate of a bundle with another manifest. @returns its digest */
   repack: (bundle: string, change: (manifest: Manifest) => Manifest) => Promise<string>
 }
 

@@ -92,7 +92,7 @@ export class WireReader {
     }
   }
 
-  /** Returns a view into the input, not a copy. */
+  /** Returns a view into the input, not a clone. */
   bytes(bytesMax: number): Uint8Array {
     const length = this.number()
     if (length > bytesMax) throw new WireError('field too long')

@@ -47,7 +47,7 @@ export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands' | 'withChecks'>,
     Pick<VolumeImportsNeeds, 'random' | 'calls' | 'identity'>,
     Pick<ReleaseCheckNeeds, 'activity'>,
-    Pick<DataStepNeeds, 'mover' | 'copies'>,
+    Pick<DataStepNeeds, 'mover' | 'unusedData'>,
     Pick<ServiceStepNeeds, 'artifacts' | 'releaseLog'> {
   partialChanges: PartialChanges
   orchestrator: StoredOrchestrator
@@ -164,7 +164,7 @@ export function createOperations(needs: OperationsNeeds): {
 /** Returns the orchestrator that routes and built-in methods get, in which every change of a service is an operation. */
 export function withOperations(stored: StoredOrchestrator, changes: ServiceChanges, imports: Imports): Orchestrator {
   return {
-    copies: stored.copies,
+    unusedData: stored.unusedData,
     list: (services) => stored.list(services),
     wanted: () => stored.wanted(),
     get: (service) => stored.get(service),

@@ -183,7 +183,7 @@ export function createDeployCoordinator(
     backupTimes: (nodes): ReturnType<typeof backupTimes> => backupTimes(() => serviceBackups.backedUpData(), nodes),
     replication: withBuckets(REPLICATION_PLANNER),
     advice: {
-      bestCopy: (...question): string | undefined => serviceBackups.advice.bestCopy(...question),
+      bestSourceText: (...question): string | undefined => serviceBackups.advice.bestSourceText(...question),
       remedy: (...question): string | undefined => serviceBackups.advice.remedy(...question),
     },
     databaseEvidence: (service): ReturnType<RolloutWatch['evidenceOf']> => rolloutWatch.evidenceOf(service),
@@ -223,7 +223,7 @@ export function createDeployCoordinator(
   const replace: ClusterUnusedDataNeeds['replace'] = async (replacement, by): Promise<OperationStatus> =>
     runner.ended((await replacements.begin(() => [replacement], by)).id)
   const requireStableData = (service: string): void => imports.requireStableData(service)
-  const copies = new ClusterUnusedData({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData })
+  const unusedData = new ClusterUnusedData({ ...moverNeeds, mover, lastBackupOf, replace, requireStableData })
   const originalOf = (project: string): string | undefined => previewStore.previews.get(project)?.project
   const limitStore = new LimitStore(store)
   const limitChecks = new LimitChecks({ state, records, reconciler, store: limitStore, originalOf, members })
@@ -254,7 +254,7 @@ export function createDeployCoordinator(
   const reviewPlan: ClusterCheck['withNote'] = async (previews, plans) =>
     withWaitingTasks(needs.tasks, await nodeCheck.withNote(previews, plans))
   const variableNeeds = { records, secrets: secretStore, originalOf }
-  const meter = new UsageMeter({ ...moverNeeds, copies })
+  const meter = new UsageMeter({ ...moverNeeds, unusedData })
   const limits = new StoredLimits({ clock, log, meter, store: limitStore, checks: limitChecks })
   const orchestrator = new StoredOrchestrator({
     members,
@@ -279,7 +279,7 @@ export function createDeployCoordinator(
     callers,
     retained,
     mover,
-    copies,
+    unusedData,
     checkEngines: engineCheck(moverNeeds),
     isReserved,
     backupWarnings: (service): string[] => serviceBackups.moveWarnings(service),
@@ -335,7 +335,7 @@ export function createDeployCoordinator(
     activity: (): ClusterDatabases['activity'] => databases.activity,
     features,
     mover,
-    copies,
+    unusedData,
     artifacts,
     isPreview,
     secrets: secretStore,
@@ -365,7 +365,7 @@ export function createDeployCoordinator(
     limitChecks,
     features,
     reviewPlan,
-    copies,
+    unusedData,
     reports: () => reconciler.reports(),
     random,
     secrets: secretStore,
@@ -386,7 +386,7 @@ export function createDeployCoordinator(
     runner,
     changes,
     artifacts,
-    copies,
+    unusedData,
     store: previewStore,
     secrets: secretStore,
     restores: operations,
@@ -406,7 +406,7 @@ export function createDeployCoordinator(
     ...moverNeeds,
     projects,
     runner,
-    copies,
+    unusedData,
     artifacts,
     retained,
     disownBackups: serviceBackups.disown,

@@ -3,7 +3,7 @@ import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
 import type { EtcdTerm } from '../../storage/etcd/index.ts'
 import { CERTIFIED_KEY, entryOf, type Roster, ROSTER_KEY } from './roster.ts'
 
-/** The state of an elected leader. Only the leader changes the roster, so its copy is always current. */
+/** The state of an elected leader. Only the leader changes the roster, so its own is always current. */
 export class Leadership {
   readonly term: EtcdTerm
   roster: Roster

@@ -10,7 +10,7 @@ import {
   systemRandom as random,
   trustSystemAuthorities,
 } from '../../platform/index.ts'
-import { type Keyspace, moveOut, withRecoveredCopy, writeClusterBackup } from '../../storage/etcd/index.ts'
+import { type Keyspace, moveOut, withRecoveredEtcd, writeClusterBackup } from '../../storage/etcd/index.ts'
 import { createRecovery, Vault, type UnlockKey, type VaultReport } from '../../storage/index.ts'
 import { ETCD_MEMBERSHIP_KEY } from '../control/stored-role.ts'
 import { ComponentStack } from '../lifecycle.ts'
@@ -60,7 +60,7 @@ export async function recoverCoordinator(config: NodeConfig, unlock: UnlockKey):
     }
     const directory = etcdDirectory(config)
     const rootKeyEntry = rootKeyEntryOf(config)
-    await withRecoveredCopy(needs, { directory, etcdPath: config.etcd.path }, (client) =>
+    await withRecoveredEtcd(needs, { directory, etcdPath: config.etcd.path }, (client) =>
       moveOut(needs, keyspaceOf(membership, client) as Keyspace, { vault, unlock, rootKeyEntry }),
     )
     await (await stack.start(createRecovery({ ...needs, store }))).begin('survivor')

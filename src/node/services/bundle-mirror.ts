@@ -21,8 +21,8 @@ export interface BundleMirrorNeeds {
 }
 
 /**
- * Keeps a copy of every bundle that the cluster's state names on this coordinator, which can then sign it with its current certificate.
- * After a restore, the copies come from the workers.
+ * Keeps a mirror of every bundle that the cluster's state names on this coordinator, which can then sign it with its current certificate.
+ * After a restore, the mirrors come from the workers.
  */
 export class BundleMirror implements Component {
   readonly name = 'bundle mirror'

@@ -79,7 +79,7 @@ export function createRevocationSource(needs: {
       for (let from = 0; from < forgotten.length; from += RECALLED_MAX) {
         const some = forgotten.slice(from, from + RECALLED_MAX)
         await ask('recall_revocations', { records: some.map(([, record]) => record) }, coordinator, signal)
-        // Delete the local copies. The coordinator republishes every revocation whose certificate has not expired yet.
+        // Delete the local duplicates. The coordinator republishes every revocation whose certificate has not expired yet.
         await writing.run(() => deleteRecords(some.map(([serial]) => serial)))
       }
     },

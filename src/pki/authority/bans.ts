@@ -12,7 +12,7 @@ const LIFTED_PREFIX = 'pki/lifted-bans/'
 /** Maximum number of active bans. The same limit applies separately to lifted bans. Bans are held in memory because every join checks them. */
 const BANS_MAX = 10_000
 /**
- * Workers store a copy of each ban. This is the maximum number of key fingerprints in that copy. Older keys are omitted, but they are still
+ * Workers store a duplicate of each ban. This is the maximum number of key fingerprints in that duplicate. Older keys are omitted, but they are still
  * rejected because their certificates were revoked.
  */
 const SEALED_KEYS_MAX = 8
@@ -20,7 +20,7 @@ const SEALED_KEYS_MAX = 8
 /** The latest ban state of a node: either active or lifted. */
 export interface BanRecord extends NodeBan {
   /**
-   * Set once the ban is lifted. The record is kept because a worker may still hold a stale copy of the ban, which would otherwise reinstate
+   * Set once the ban is lifted. The record is kept because a worker may still hold a stale duplicate of the ban, which would otherwise reinstate
    * the ban after the coordinator is restored from a backup.
    */
   lifted_at_ms?: number
@@ -116,7 +116,7 @@ export class Bans implements Component {
     return [{ key: PREFIX + nodeId, revision: 0 }]
   }
 
-  /** Returns the IDs of the ban records. Workers store their copies under these IDs. */
+  /** Returns the IDs of the ban records. Workers store their duplicates under these IDs. */
   ids(): Iterable<string> {
     return this.#byId.keys()
   }
@@ -130,7 +130,7 @@ export class Bans implements Component {
   }
 
   /**
-   * Recovers bans from the copies that workers stored. A copy is used only if it is authentic and newer than the backup.
+   * Recovers bans from the duplicates that workers stored. A duplicate is used only if it is authentic and newer than the backup.
    * @returns the recovered records
    */
   async recall(sealed: readonly string[]): Promise<BanRecord[]> {

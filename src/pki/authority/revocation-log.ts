@@ -8,7 +8,7 @@ interface RevocationLogNeeds {
 
 /**
  * An append-only log of revocations and bans, in the order in which this process saw them. A reader that already has some entries can request
- * the remainder by position, without relying on clocks. Workers reject the listed certificates. They also store a copy of each record in case
+ * the remainder by position, without relying on clocks. Workers reject the listed certificates. They also store a duplicate of each record in case
  * the coordinator is restored from a backup.
  */
 export class RevocationLog {

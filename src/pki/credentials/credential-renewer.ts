@@ -73,7 +73,7 @@ export interface CredentialRenewerOptions {
 export interface CoordinatorRejection {
   reason: string
   /** Set if another machine has this node's identity, so that manual approval is required. */
-  isCopy?: boolean
+  isClone?: boolean
   /** The only coordinator to ask for the next certificate, apart from the leader that it names. */
   renewFrom?: string | undefined
 }
@@ -193,12 +193,12 @@ export class CredentialRenewer implements Credentials, Component {
   }
 
   /** Call this when a coordinator rejects the node. The node determines the reason and requests to rejoin. */
-  notAccepted({ reason, isCopy = false, renewFrom }: CoordinatorRejection): void {
+  notAccepted({ reason, isClone = false, renewFrom }: CoordinatorRejection): void {
     this.#renewFrom = renewFrom ?? this.#renewFrom
     if (this.#acceptance.refusal) return
     this.#acceptance.refuse({ reason })
     this.#needs.log.warning('Node rejected by the cluster', { reason })
-    if (isCopy) this.#rejoin = { trustPem: this.#now().stored.trustPem, needsApproval: true }
+    if (isClone) this.#rejoin = { trustPem: this.#now().stored.trustPem, needsApproval: true }
     this.#expedite()
   }
 

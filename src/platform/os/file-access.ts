@@ -27,8 +27,8 @@ export function isExecutableFile(path: string, mode: number, platform = process.
 }
 
 /**
- * Returns the permission bits to give a file's copy on any system. Windows reports every file and directory as writable by all and not
- * executable, so on Linux a copied directory could not be entered. Such copies are private instead.
+ * Returns the permission bits to give a file's duplicate on any system. Windows reports every file and directory as writable by all and not
+ * executable, so on Linux a copied directory could not be entered. Such duplicates are private instead.
  * @param mode the `mode` of `stat`, including the file type
  */
 export function portableMode(mode: number, platform = process.platform): number {

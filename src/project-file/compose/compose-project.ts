@@ -59,11 +59,11 @@ export async function readComposeProject(
   const { backups, oldKeys, requests, shared } = extensions
   project.problems.push(...extensions.problems)
   const environment = preview ? PREVIEW_ENVIRONMENT : flags.environment
-  const isCopy = environment !== undefined && !isProductionName(environment)
-  const origins = isCopy ? await composeOrigins(cli, [file, ...others], environment) : undefined
-  if (isCopy && origins) {
-    const copy = { environment, files: [file, ...others] as const, project, origins, shared, backups }
-    project.problems.push(...(await composeInheritanceProblems(cli, copy)))
+  const isVariant = environment !== undefined && !isProductionName(environment)
+  const origins = isVariant ? await composeOrigins(cli, [file, ...others], environment) : undefined
+  if (isVariant && origins) {
+    const variant = { environment, files: [file, ...others] as const, project, origins, shared, backups }
+    project.problems.push(...(await composeInheritanceProblems(cli, variant)))
   }
   if (preview) unpublishPorts(cli, project)
   const { services, notes } = projectServices(file, { project, oldKeys, folder, environment: cli.environment })

@@ -13,7 +13,7 @@ import { lendsVolumes, type ComposeMount, mountsOf } from './compose-mounts.ts'
 import type { ComposeProject, ComposeService } from './compose-file.ts'
 import { splitMounts } from './compose-options.ts'
 
-/** Files that mark the directory of a database. A copy in a bundle would lack its owners and its empty directories. */
+/** Files that mark the directory of a database. A duplicate in a bundle would lack its owners and its empty directories. */
 const DATABASE_FILES = new Set(['PG_VERSION', 'ibdata1', 'WiredTiger'])
 const DATABASE_NAME = /\.(db3?|sqlite3?|bolt(db)?|duckdb)$/i
 /** A name with an extension, other than that of a directory such as `conf.d`. */

@@ -77,11 +77,11 @@ export async function readLocalPlan(cli: CliContext, session: Session, options: 
     }
   }
   // Without a file, there is no production to inherit from.
-  const copy =
+  const variant =
     options.file === undefined
       ? undefined
       : ({ kind: 'development', environment: LOCAL_ENVIRONMENT, file: written } as const)
-  const project = await readFileProject(cli, shown, { job: true }, { copy, file, packerOf })
+  const project = await readFileProject(cli, shown, { job: true }, { variant, file, packerOf })
 
   const listed = await project.members(session)
 

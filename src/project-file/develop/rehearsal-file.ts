@@ -1,6 +1,6 @@
 /* Turns a `p2p.yaml` into the file that `p2p try` deploys as a preview. */
 import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
-import type { FileCopy } from '../inheritance/file-inheritance.ts'
+import type { FileVariant } from '../inheritance/file-inheritance.ts'
 import { type ParsedFile, parseProjectFile } from '../project/project-file.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import { localHost, mainHostname, withLocalAddresses } from './local-hosts.ts'
@@ -9,7 +9,7 @@ const WORKER_HEALTHY_FOR = '3s'
 
 export interface RehearsalFile {
   file: ParsedFile
-  copy: FileCopy
+  variant: FileVariant
   /** The hosts of apps, such as `localhost` and `api.localhost/v1`. The main site comes first. */
   sites: string[]
   /** A sentence for each difference from a preview. */
@@ -47,8 +47,8 @@ export function rehearsalFile(text: string, path: string, port: number, environm
     // A preview leaves out the hosts that it inherits from production. These hosts are its own.
     inherits: (keyPath) => keyPath.at(-1) !== 'hosts' && (!hasEnvironment || written.inherits(keyPath)),
   }
-  const copy = { kind: 'rehearsal', environment: PREVIEW_ENVIRONMENT, file: written } as const
-  return { file, copy, notes, sites: sites.toSorted((a, b) => rankOf(a) - rankOf(b)) }
+  const variant = { kind: 'rehearsal', environment: PREVIEW_ENVIRONMENT, file: written } as const
+  return { file, variant, notes, sites: sites.toSorted((a, b) => rankOf(a) - rankOf(b)) }
 }
 
 function rankOf(host: string): number {

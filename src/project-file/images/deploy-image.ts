@@ -131,7 +131,7 @@ export async function localImage(
 
 /**
  * Gives the cluster the image that a name now means in its registry. The user's engine is left alone, because the next
- * deploy would take its copy, even after a dry run or a refused update.
+ * deploy would take its image, even after a dry run or a refused update.
  */
 export async function pullIntoCluster(
   needs: Omit<ImageNeeds, 'flags'>,

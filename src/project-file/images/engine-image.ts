@@ -172,7 +172,7 @@ async function build(
     )
 }
 
-/** Returns the context, or a copy of it without the private files that the Dockerfile would put into the image. */
+/** Returns the context, or a duplicate of it without the private files that the Dockerfile would put into the image. */
 async function withoutPrivateFiles(
   cli: CliContext,
   context: string,
@@ -185,9 +185,9 @@ async function withoutPrivateFiles(
   const note = `The build of ${service} does not get ${leftOut.slice(0, 8).join(', ')}, which may hold credentials. If it needs one of them, name that in a COPY line. Otherwise add them to .dockerignore`
   cli.stderr.write(`${plain(note)}\n`)
 
-  const copy = join(await mkdtemp(join(directory, 'context-')), 'files')
-  await copyContext(await realpath(context), dockerfile, leftOut, copy)
-  return copy
+  const duplicate = join(await mkdtemp(join(directory, 'context-')), 'files')
+  await copyContext(await realpath(context), dockerfile, leftOut, duplicate)
+  return duplicate
 }
 
 async function dockerfileOf(context: string, { container, service, directory }: ImageRequest): Promise<string> {

@@ -29,7 +29,7 @@ export async function obtainImage(cli: CliContext, request: ImageRequest): Promi
   }
   if (!engine) return registryImage(cli, name, request)
   if (local && local.hasPlatform !== false) {
-    // The engine's copy has to be updated too, or the next deploy would return to it.
+    // The engine's image has to be updated too, or the next deploy would return to it.
     if (pull) return pulledImage(cli, engine, name, request)
     try {
       return await exportedImage(cli, engine, { name, id: local.id }, request)
@@ -63,7 +63,7 @@ export async function obtainImage(cli: CliContext, request: ImageRequest): Promi
   }
 }
 
-/** The engine builds with its own copies of the base images, which must not take back an update in the cluster. */
+/** The engine builds with its own base images, which must not take back an update in the cluster. */
 async function buildHere(cli: CliContext, request: ImageRequest): Promise<ObtainedImage> {
   const engine = await EngineCommand.find(cli, request.signal)
   for (const { name, config } of request.bases ?? []) {

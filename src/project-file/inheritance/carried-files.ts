@@ -1,4 +1,4 @@
-/* Reads the files that carry settings into a copy of a project: env files, mounted files, and the `.env` that an app loads by itself. */
+/* Reads the files that carry settings into a variant of a project: env files, mounted files, and the `.env` that an app loads by itself. */
 import { existsSync } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { basename, join, relative, resolve, sep } from 'node:path'

@@ -23,7 +23,7 @@ import {
 const DATABASE_IMAGE =
   /(^|\/)(postgres\w*|postgis|pgvector|timescaledb|mysql|mariadb|mongo\w*|redis|valkey|rabbitmq|minio)[:@-]/
 
-export interface ComposeCopy {
+export interface ComposeVariant {
   /** `preview`, or the name of an environment. */
   environment: string
   /** The Compose files, as the user named them. */
@@ -36,8 +36,8 @@ export interface ComposeCopy {
   backups: ReadonlyMap<string, ChosenBackups | false>
 }
 
-/** One service of the copy. */
-interface Source extends ComposeCopy {
+/** One service of the variant. */
+interface Source extends ComposeVariant {
   cli: CliContext
   folder: string
   hosts: KnownHosts
@@ -47,16 +47,16 @@ interface Source extends ComposeCopy {
   service: ComposeService
 }
 
-/** @returns a line for each reason to refuse the copy */
-export async function composeInheritanceProblems(cli: CliContext, copy: ComposeCopy): Promise<string[]> {
-  const { environment, files, project, origins, shared } = copy
+/** @returns a line for each reason to refuse the variant */
+export async function composeInheritanceProblems(cli: CliContext, variant: ComposeVariant): Promise<string[]> {
+  const { environment, files, project, origins, shared } = variant
   const folder = dirname(resolve(cli.workingDirectory, files[0]))
   const privatePasswords = privatePasswordsOf(project, origins)
 
   const settings: Setting[] = []
   for (const [key, service] of Object.entries(project.services)) {
     const hosts = { isOwn: ownHostsOf(project, service), ofProduction: origins.productionHosts }
-    const source = { ...copy, cli, folder, hosts, privatePasswords, key, service }
+    const source = { ...variant, cli, folder, hosts, privatePasswords, key, service }
     settings.push(
       ...variableSettings(source),
       ...commandSettings(source),
@@ -68,7 +68,7 @@ export async function composeInheritanceProblems(cli: CliContext, copy: ComposeC
   }
 
   return inheritanceProblems(settings, {
-    copy: environment === PREVIEW_ENVIRONMENT ? 'a preview' : environment,
+    variant: environment === PREVIEW_ENVIRONMENT ? 'a preview' : environment,
     names: shared.get(environment) ?? [],
     place: `${placeInFiles(cli, files, [SHARED, environment])}: ${SHARED}`,
     lineFor: (names) =>
@@ -88,7 +88,7 @@ function ownHostsOf({ services }: ComposeProject, { network_mode: mode }: Compos
   return (host) => names.includes(host) || (mode !== 'host' && isLoopback(host))
 }
 
-/** Compose files usually give their database a fixed password. No copy can reach production's database with it, unless a port is published. */
+/** Compose files usually give their database a fixed password. No variant can reach production's database with it, unless a port is published. */
 function privatePasswordsOf({ services }: ComposeProject, origins: ComposeOrigins): Set<string> {
   const isPrivate = ({ image = '', ports, network_mode: mode }: ComposeService): boolean =>
     DATABASE_IMAGE.test(`${image}:`) &&
@@ -113,7 +113,7 @@ function inheritedDanger(
   return dangerOf(found.filter((each) => !origins.isOwn(each) && !isPrivate(each)))
 }
 
-/** @param variable the name that the fix suggests for the copy's own value */
+/** @param variable the name that the fix suggests for the variant's own value */
 function settingOf(source: Source, path: readonly string[], variable: string): Omit<Setting, 'danger'> {
   const { cli, environment, files, key } = source
   const give = cli.pushVariables
@@ -150,7 +150,7 @@ function fileSetting(
 function variableSettings(source: Source): Setting[] {
   const { cli, folder, origins, hosts, key, service } = source
   const variables = withoutNulls(service.environment)
-  // A push fills `.env` with the copy's own variables, so only the committed defaults are inherited from it.
+  // A push fills `.env` with the variant's own variables, so only the committed defaults are inherited from it.
   const isFilled = (absolute: string): boolean => cli.pushVariables !== undefined && absolute === join(folder, '.env')
   // Compose expands variables and escapes in an env file, so the value that it prints may differ from the file's.
   const isFrom = (name: string, written: string): boolean => {

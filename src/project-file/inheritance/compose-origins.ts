@@ -1,6 +1,6 @@
 /*
  * Finds out where the values of a Compose project come from. Compose's output has only the results, and a Compose file has no section for a
- * copy. So a copy's own values are those that its deploy is given: its variables, and the files that are named after it.
+ * variant. So a variant's own values are those that its deploy is given: its variables, and the files that are named after it.
  */
 import { basename, dirname, resolve } from 'node:path'
 import { parse } from 'yaml'
@@ -24,9 +24,9 @@ export interface EnvFile {
 
 export interface ComposeOrigins {
   envFiles: EnvFile[]
-  /** What `x-p2p-hosts` says without the copy's own variables and files. */
+  /** What `x-p2p-hosts` says without the variant's own variables and files. */
   productionHosts: string[]
-  /** Whether a value, or the credential or address in it, was given to this copy. */
+  /** Whether a value, or the credential or address in it, was given to this variant. */
   isOwn(found: Pick<ProductionAccess, 'text' | 'part'>): boolean
   isOwnFile(absolute: string): boolean
   /** Whether a Compose file itself contains a value. */

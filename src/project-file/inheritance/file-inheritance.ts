@@ -1,4 +1,4 @@
-/* Lists what a copy gets from a `p2p.yaml` and from its services' folders, and applies the inheritance rule to that. */
+/* Lists what a variant gets from a `p2p.yaml` and from its services' folders, and applies the inheritance rule to that. */
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { recordOf } from '../../base/json/parse-json.ts'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
@@ -41,16 +41,16 @@ import { outsideDatabasesIn } from './framework-settings.ts'
 type Path = readonly string[]
 
 /** A deployment of a project that is not production. */
-export interface FileCopy {
+export interface FileVariant {
   kind: 'environment' | 'preview' | 'rehearsal' | 'development'
-  /** The environment that holds the copy's own values. The file need not have it. */
+  /** The environment that holds the variant's own values. The file need not have it. */
   environment: string
-  /** The file before any change for this kind of copy, with that environment applied if the file has it. */
+  /** The file before any change for this kind of variant, with that environment applied if the file has it. */
   file: ParsedFile
 }
 
-/** One service of the copy. */
-interface Source extends FileCopy {
+/** One service of the variant. */
+interface Source extends FileVariant {
   /** Its working directory is that of the file. */
   cli: CliContext
   key: string
@@ -66,7 +66,7 @@ interface Value {
   found: ProductionAccess[]
 }
 
-const COPY_NAMES = { preview: 'a preview', rehearsal: 'a rehearsal', development: 'p2p dev' } as const
+const VARIANT_NAMES = { preview: 'a preview', rehearsal: 'a rehearsal', development: 'p2p dev' } as const
 const VARIABLE_MAPS = ['env', 'build.env', 'exec.env', 'container.env', 'container.build.args']
 const SETTING_MAPS = ['config', 'settings', 'health.headers']
 const TEXT_MAPS = ['exec.files', 'container.files']
@@ -84,13 +84,13 @@ const ENV_FILE_NAME = /(^|\/)\.env(\.[\w.-]+)?$|\.env$/
 
 /**
  * @param cli its working directory is that of the file
- * @returns a line for each reason to refuse the copy
+ * @returns a line for each reason to refuse the variant
  */
-export async function fileInheritanceProblems(cli: CliContext, copy: FileCopy): Promise<string[]> {
-  const { kind, environment, file } = copy
+export async function fileInheritanceProblems(cli: CliContext, variant: FileVariant): Promise<string[]> {
+  const { kind, environment, file } = variant
   const settings: Setting[] = []
   for (const [key, keys] of Object.entries(file.services)) {
-    const source = { ...copy, cli, key, keys, folder: resolve(cli.workingDirectory, keys.path ?? '.') }
+    const source = { ...variant, cli, key, keys, folder: resolve(cli.workingDirectory, keys.path ?? '.') }
     const ofService = await settingsOf(source)
     // Previews and rehearsals leave out the services that run on a schedule.
     const isLeftOut = keys.cron !== undefined && (kind === 'preview' || kind === 'rehearsal')
@@ -98,7 +98,7 @@ export async function fileInheritanceProblems(cli: CliContext, copy: FileCopy): 
   }
 
   return inheritanceProblems(settings, {
-    copy: kind === 'environment' ? environment : COPY_NAMES[kind],
+    variant: kind === 'environment' ? environment : VARIANT_NAMES[kind],
     names: file.environment === environment ? file.shared : [],
     place: `${file.placeOf(['shared'])}: environments.${environment}.shared`,
     lineFor: (names) => `write "shared: [${names.join(', ')}]" under environments.${environment}`,
@@ -211,7 +211,7 @@ function productionHosts({ variants: [base, ...others], environments }: ParsedFi
   return services.flatMap(([key, { hosts }]) => listOf(hosts).map((host) => ({ key, host })))
 }
 
-/** One placeholder gives every copy its own address, so it is a better fix for production's URL than a value in each environment. */
+/** One placeholder gives every variant its own address, so it is a better fix for production's URL than a value in each environment. */
 function withHostAdvice({ file }: Source, setting: Setting, { path, found: [first] }: Value): Setting {
   if (first?.kind !== 'site' || !['env', 'build', 'container'].includes(path[0] ?? '')) return setting
 
@@ -391,7 +391,7 @@ async function frameworkSettings(source: Source, manifest: Partial<Manifest>): P
   })
 }
 
-/** Lists the `.env` files in the service's folder that production gets, and that the copy would find too. */
+/** Lists the `.env` files in the service's folder that production gets, and that the variant would find too. */
 async function loadedFiles(source: Source): Promise<string[]> {
   const { kind, keys, folder } = source
   const envFiles = envFilesOfOthers(source)
@@ -406,7 +406,7 @@ async function loadedFiles(source: Source): Promise<string[]> {
   return loaded.filter((name) => ofProduction.includes(name) || isEnvFile(name))
 }
 
-/** Returns the absolute paths of the env files that the service has in any environment, but not in this copy. */
+/** Returns the absolute paths of the env files that the service has in any environment, but not in this variant. */
 function envFilesOfOthers({ cli, file, keys }: Source): string[] {
   const pathsOf = (service: ServiceKeys): string[] =>
     listOf(service['env-file']).map((path) => resolve(cli.workingDirectory, path))

@@ -1,4 +1,4 @@
-/* Finds outside databases in the files that frameworks load in production. A deployed copy runs in production mode, so it loads them too. */
+/* Finds outside databases in the files that frameworks load in production. A deployed variant runs in production mode, so it loads them too. */
 import { join } from 'node:path'
 import { recordOf } from '../../base/json/parse-json.ts'
 import type { CliContext } from '../../client/context.ts'
@@ -22,7 +22,7 @@ export interface FrameworkDatabase {
   name: string
   /** False if the service's variables replace the setting, or choose another mode. */
   isLoaded: boolean
-  /** How a copy gets a database of its own, as a sentence without the full stop. */
+  /** How a variant gets a database of its own, as a sentence without the full stop. */
   override: string
 }
 

@@ -1,11 +1,11 @@
 /*
- * The one rule for every copy of a project: an environment, a preview, a rehearsal and `p2p dev`. A copy inherits nothing with which it could
+ * The one rule for every variant of a project: an environment, a preview, a rehearsal and `p2p dev`. A variant inherits nothing with which it could
  * act as production, unless its file names that setting as shared. See docs/adr/0111-what-leaves-production.md.
  */
 import { didYouMean } from '../../base/text/did-you-mean.ts'
 import type { ProductionAccess } from './production-access.ts'
 
-/** Why a copy must not inherit a setting. Each text follows the word "which". */
+/** Why a variant must not inherit a setting. Each text follows the word "which". */
 const DANGERS = {
   credential: 'holds a credential',
   database: 'names a database outside the project',
@@ -19,23 +19,23 @@ const DANGERS = {
 
 export type Danger = keyof typeof DANGERS
 
-/** One setting that a copy gets. It never contains the value, so that no message can print it. */
+/** One setting that a variant gets. It never contains the value, so that no message can print it. */
 export interface Setting {
   /** The names under which it can be shared. Messages suggest the first. */
   names: readonly string[]
   /** Such as `DATABASE_URL of web`. */
   subject: string
-  /** Undefined if the setting is harmless, or is the copy's own. */
+  /** Undefined if the setting is harmless, or is the variant's own. */
   danger: Danger | undefined
   /** Returns its file and line. */
   place: () => string
-  /** How the copy gets a value of its own, as a sentence without the full stop. */
+  /** How the variant gets a value of its own, as a sentence without the full stop. */
   override: string
 }
 
 export interface Sharing {
-  /** The copy as the subject of a sentence, such as `staging` or `a preview`. */
-  copy: string
+  /** The variant as the subject of a sentence, such as `staging` or `a preview`. */
+  variant: string
   names: readonly string[]
   /** The file, line and key of those names. */
   place: string
@@ -47,7 +47,7 @@ export function dangerOf(found: readonly ProductionAccess[]): Danger | undefined
   return found[0]?.kind
 }
 
-/** @returns a line for each reason to refuse the copy, with its place and its fix */
+/** @returns a line for each reason to refuse the variant, with its place and its fix */
 export function inheritanceProblems(settings: readonly Setting[], sharing: Sharing): string[] {
   const known = new Set(settings.flatMap(({ names }) => names))
   const unknown = sharing.names.filter((name) => !known.has(name)).map((name) => unknownProblem(name, known, sharing))
@@ -57,16 +57,16 @@ export function inheritanceProblems(settings: readonly Setting[], sharing: Shari
     if (danger === undefined || names.some((name) => shared.includes(name))) return []
 
     const share = sharing.lineFor([...shared, ...names.slice(0, 1)])
-    return `${place()}: ${sharing.copy} would inherit ${subject}, which ${DANGERS[danger]}. ${override}. To share production's on purpose, ${share}`
+    return `${place()}: ${sharing.variant} would inherit ${subject}, which ${DANGERS[danger]}. ${override}. To share production's on purpose, ${share}`
   })
   return [...new Set([...unknown, ...inherited])]
 }
 
-function unknownProblem(name: string, known: ReadonlySet<string>, { copy, place }: Sharing): string {
+function unknownProblem(name: string, known: ReadonlySet<string>, { variant, place }: Sharing): string {
   // The user may have written the value in place of the name.
   if (!/^[\w./-]+$/.test(name)) return `${place}: list only the names of variables, files or keys, without their values`
 
   const meant = didYouMean(name, known)
   const fix = meant === undefined ? 'Remove it from the list' : `Did you mean ${meant}?`
-  return `${place}: ${copy} gets no variable, file or key named ${name}, so it cannot be shared. ${fix}`
+  return `${place}: ${variant} gets no variable, file or key named ${name}, so it cannot be shared. ${fix}`
 }

@@ -1,4 +1,4 @@
-/* Recognises the values with which a copy of a project could act as production: credentials, addresses of outside databases, and production's URLs. */
+/* Recognises the values with which a variant of a project could act as production: credentials, addresses of outside databases, and production's URLs. */
 import {
   credentialsIn,
   isCredential,
@@ -26,7 +26,7 @@ export interface KnownHosts {
   ofProduction: readonly string[]
 }
 
-/** Caches and queues count as databases, because a copy would read and change production's entries there too. */
+/** Caches and queues count as databases, because a variant would read and change production's entries there too. */
 const SERVER_SCHEME =
   /sql|postg|maria|mongo|cockroach|redshift|timescale|oracle|odbc|^(jdbc|r2dbc):|redis|valkey|memcache|pylibmc|amqp|mqtt|stomp|pulsar|nats|kafka|clickhouse|couch|cassandra|neo4j|^bolt|elasticsearch|opensearch|snowflake|db2|firebird|prisma|^(pg|ecto|trilogy)$/i
 const FILE_SCHEME = /sqlite|spatialite|duckdb|^file$|:(file|mem|memory)$/i

@@ -157,8 +157,8 @@ export function servicesBuilding(
     if (home === path) return true
 
     // A Dockerfile elsewhere may be for the app, or for its database or proxy.
-    const { copies } = imageLayout(posix.join(folder, context), dockerfile)
-    const sources = copies.map(([source]) => posix.join(context, source))
+    const { copiedPaths } = imageLayout(posix.join(folder, context), dockerfile)
+    const sources = copiedPaths.map(([source]) => posix.join(context, source))
     return sources.includes(path) || sources.includes(posix.join(path, 'src'))
   })
 }

@@ -8,7 +8,7 @@ import { frameworkName } from '../../builds/detect/frameworks.ts'
 import {
   BUILD_OUTPUT,
   DEVELOPMENT_SERVER,
-  type FolderCopy,
+  type CopiedFolder,
   type ImageLayout,
   imageLayout,
 } from '../../builds/detect/image-layout.ts'
@@ -105,16 +105,16 @@ function declaredApp(proposal: Proposal, draft: Draft, path: string): DeclaredAp
 
 function filesOf({ draft, folder, image, context }: DeclaredApp, service: DeclaredService | undefined): ContainerFiles {
   const path = draft.keys.path ?? '.'
-  const copied = image.copies.map(([source, place]): FolderCopy => [posix.join(context, source), place])
+  const copied = image.copiedPaths.map(([source, place]): CopiedFolder => [posix.join(context, source), place])
 
-  const copies = [...copied, ...(service?.mounts ?? [])].flatMap(([source, place]): FolderCopy[] => {
+  const copiedPaths = [...copied, ...(service?.mounts ?? [])].flatMap(([source, place]): CopiedFolder[] => {
     const inside = posix.relative(path, source) || '.'
     if (!inside.startsWith('..')) return [[inside, place]]
 
     const below = posix.relative(source, path)
     return below.startsWith('..') ? [] : [['.', posix.join(place, below)]]
   })
-  return { folder, copies, workingDirectory: service?.directory ?? image.directory ?? '/' }
+  return { folder, copiedPaths, workingDirectory: service?.directory ?? image.directory ?? '/' }
 }
 
 /** Joins a command with its entry point. A script in front of a command only prepares the container, so it is left out. */

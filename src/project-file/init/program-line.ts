@@ -1,7 +1,7 @@
 /* Translates the command of a container into one that runs in the app's own folder. */
 import { posix } from 'node:path'
 import { shellWord } from '../../base/text/shell-words.ts'
-import { DEVELOPMENT_SERVER, type FolderCopy } from '../../builds/detect/image-layout.ts'
+import { DEVELOPMENT_SERVER, type CopiedFolder } from '../../builds/detect/image-layout.ts'
 import { withPython3 } from '../../builds/detect/procfile.ts'
 import { parseCommand, shellScripts, statsOf } from '../../builds/detect/project.ts'
 import { wordsOf } from '../../builds/dockerfile/syntax.ts'
@@ -20,7 +20,7 @@ export interface ContainerFiles {
   /** The app's folder on this machine. */
   folder: string
   /** Its subfolders, each with its place in the container. */
-  copies: readonly FolderCopy[]
+  copiedPaths: readonly CopiedFolder[]
   workingDirectory: string
 }
 
@@ -33,9 +33,9 @@ export interface ProgramLine {
 
 /** Returns the subfolder of the app that corresponds to the container's working directory. */
 export function startDirectory(files: ContainerFiles): string {
-  const { folder, copies, workingDirectory } = files
+  const { folder, copiedPaths, workingDirectory } = files
   // After `COPY src/app /code/app`, /code stands for src.
-  const parents = copies
+  const parents = copiedPaths
     .filter(([source, place]) => source !== '.' && place === posix.join(workingDirectory, posix.basename(source)))
     .map(([source]) => posix.dirname(source))
 
@@ -55,8 +55,8 @@ export function programPath(files: ContainerFiles, path: string): string | undef
   return below.startsWith('..') || isOfImage ? undefined : below || '.'
 }
 
-function sourceOf({ copies }: ContainerFiles, path: string): string | undefined {
-  const covering = copies.filter(([, place]) => !posix.relative(place, path).startsWith('..'))
+function sourceOf({ copiedPaths }: ContainerFiles, path: string): string | undefined {
+  const covering = copiedPaths.filter(([, place]) => !posix.relative(place, path).startsWith('..'))
   const [source, place] = covering.toSorted((a, b) => a[1].length - b[1].length).at(-1) ?? []
   return source === undefined || place === undefined ? undefined : posix.join(source, posix.relative(place, path))
 }

@@ -21,7 +21,7 @@ import type { Manifest } from '../../service/index.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { isWithinRoot, outsideRootText } from '../../client/within-root.ts'
-import { type FileCopy, fileInheritanceProblems } from '../inheritance/file-inheritance.ts'
+import { type FileVariant, fileInheritanceProblems } from '../inheritance/file-inheritance.ts'
 import { type InheritedHosts, reportInheritedHosts } from '../inheritance/inherited-hosts.ts'
 import { checkLocalBuild } from '../service/check-local-build.ts'
 import { checkOptions } from '../service/check-options.ts'
@@ -83,7 +83,7 @@ interface FileContext {
 
 /** How `p2p dev` or a rehearsal departs from a deploy. */
 export interface LocalRun {
-  copy: FileCopy | undefined
+  variant: FileVariant | undefined
   /** Replaces the file, with the changes that one machine needs. */
   file: ParsedFile
   /** Returns the packer of a service that runs in its source folder, or undefined if it needs a real bundle. */
@@ -107,10 +107,10 @@ export async function readFileProject(
     flags.preview === undefined
       ? undefined
       : { project: original, name: await previewNameFrom(cli, original, flags.preview, flags) }
-  const copy = local?.copy ?? copyOf(parsed, preview !== undefined)
+  const variant = local?.variant ?? variantOf(parsed, preview !== undefined)
   const { file: written, unrouted } = preview
     ? previewFile(cli, parsed, preview)
-    : { file: { ...parsed, name: flags.name ?? parsed.name }, unrouted: unroutedKeys(copy) }
+    : { file: { ...parsed, name: flags.name ?? parsed.name }, unrouted: unroutedKeys(variant) }
   const resolved = resolveServices(written.services, unrouted)
   const services = Object.fromEntries([...resolved].map(([key, { keys }]) => [key, keys]))
   const file = { ...written, services }
@@ -153,7 +153,7 @@ export async function readFileProject(
       problems.push(problemAt(file, key, error instanceof SpecError ? error.key : undefined, error.message))
     }
   }
-  if (copy) problems.push(...(await fileInheritanceProblems(context.cli, copy)))
+  if (variant) problems.push(...(await fileInheritanceProblems(context.cli, variant)))
   if (problems.length > 0) throw fileError(problems)
   warnOfIdleKeys(cli, entries)
   const warnings = [
@@ -175,14 +175,14 @@ export async function readFileProject(
     }),
     tasks: file.tasks === undefined ? undefined : names.get(file.tasks),
     async members(session) {
-      if (copy?.kind === 'environment') await reportInheritedHosts(cli, session, inheritedHosts(context, copy))
+      if (variant?.kind === 'environment') await reportInheritedHosts(cli, session, inheritedHosts(context, variant))
       return members
     },
   }
 }
 
 /** @returns undefined for production. An environment that takes the file's own `name` deploys that same project */
-function copyOf(file: ParsedFile, isPreview: boolean): FileCopy | undefined {
+function variantOf(file: ParsedFile, isPreview: boolean): FileVariant | undefined {
   const { environment, name, variants } = file
   if (environment === undefined) return undefined
   if (isPreview) return { kind: 'preview', environment, file }
@@ -192,16 +192,16 @@ function copyOf(file: ParsedFile, isPreview: boolean): FileCopy | undefined {
 }
 
 /** Lists the services of an environment whose hosts are production's. They keep the key `hosts`, because it gives them their port. */
-function unroutedKeys(copy: FileCopy | undefined): string[] {
-  if (copy?.kind !== 'environment') return []
+function unroutedKeys(variant: FileVariant | undefined): string[] {
+  if (variant?.kind !== 'environment') return []
 
-  const { file } = copy
+  const { file } = variant
   return Object.keys(file.services).filter(
     (key) => listOf(file.services[key]?.hosts).length > 0 && file.inherits(['services', key, 'hosts']),
   )
 }
 
-function inheritedHosts({ file, names, unrouted }: FileContext, { environment }: FileCopy): InheritedHosts[] {
+function inheritedHosts({ file, names, unrouted }: FileContext, { environment }: FileVariant): InheritedHosts[] {
   return unrouted.map((key) => ({
     environment,
     service: names.get(key) as string,

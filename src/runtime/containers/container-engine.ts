@@ -18,7 +18,7 @@ import { EngineFirewall } from './engine-firewall.ts'
 import { EngineHealth } from './engine-health.ts'
 import { EngineImages } from './engine-images.ts'
 import { EngineNetworks, INSTALLATION_LABEL } from './engine-networks.ts'
-import { MountCopies } from './mount-copies.ts'
+import { WritableMounts } from './writable-mounts.ts'
 import { watchedRunFileOf } from '../processes/service-directories.ts'
 
 const PROCESS_LABEL = 'p2p.process'
@@ -48,7 +48,7 @@ export class ContainerEngine implements Component {
   readonly client: EngineClient
   readonly health: EngineHealth
   readonly images: EngineImages
-  readonly mountCopies: MountCopies
+  readonly writableMounts: WritableMounts
   readonly networks: EngineNetworks
   readonly firewall: EngineFirewall
   readonly installation: string
@@ -86,7 +86,7 @@ export class ContainerEngine implements Component {
     this.images = new EngineImages(needs.clock, this.client, installation)
     const addresses = new AddressFile(this.#needs.log, join(stateDirectory, 'container-addresses.json'))
     this.networks = new EngineNetworks(this.client, installation, addresses)
-    this.mountCopies = new MountCopies(stateDirectory)
+    this.writableMounts = new WritableMounts(stateDirectory)
     this.firewall = new EngineFirewall(needs.clock, this)
     this.labels = { [INSTALLATION_LABEL]: installation, [PROCESS_LABEL]: toHex(needs.random.bytes(8)) }
     for (const { record } of survivorsOf(needs.shim)) {
@@ -196,7 +196,7 @@ export class ContainerEngine implements Component {
       .call('DELETE', `/containers/${container}`, { query: { force: true, v: true } })
       .catch(ignoreStatuses(404))
     this.release(container)
-    await this.mountCopies.remove(container)
+    await this.writableMounts.remove(container)
   }
 
   /** Frees the addresses of a container that has exited. */
@@ -272,7 +272,7 @@ export class ContainerEngine implements Component {
     // The engine refuses to delete the volumes of the containers that are kept.
     await Promise.allSettled((Volumes ?? []).map(({ Name }) => this.client.call('DELETE', `/volumes/${Name}`)))
     await ExecFiles.sweep(this.#filesKey, filesOf(survivors))
-    await this.mountCopies.sweep((name) => kept.has(name) || existsSync(watchedRunFileOf(this.stateDirectory, name)))
+    await this.writableMounts.sweep((name) => kept.has(name) || existsSync(watchedRunFileOf(this.stateDirectory, name)))
     if (this.#stopFile === undefined) return
     await writeFile(this.#stopFile, stopScript(await this.guarded(INSTALLATION_LABEL, this.installation)), {
       mode: 0o600,

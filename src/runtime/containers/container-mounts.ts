@@ -11,7 +11,7 @@ import type { ForeignPaths } from '../processes/sandbox-view.ts'
 import { servicesStateOf, volumesFileOf } from '../processes/service-directories.ts'
 import { ensureVolumeFolder, seedVolume, volumePathOf } from '../processes/volume-folders.ts'
 import type { ContainerEngine } from './container-engine.ts'
-import { writableByAnyone } from './mount-copies.ts'
+import { writableByAnyone } from './writable-mounts.ts'
 
 /** The container's user is unknown, so anyone may write to a seeded volume. */
 const SEED_MODES = { directory: 0o777, file: writableByAnyone }

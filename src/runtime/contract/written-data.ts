@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { DAY_MS, MINUTE_MS } from '../../base/time.ts'
 
-/** How long an ended instance's files are retained if volumes have them too. The only copy of a file never expires. */
+/** How long an ended instance's files are retained if volumes have them too. A file that exists nowhere else never expires. */
 export const WRITTEN_DATA_TTL_MS = 7 * DAY_MS
 
 /** Name prefix of those files' directory, which is beside the service's data directory. The key is appended. */
@@ -68,7 +68,7 @@ export type OtherFiles = z.infer<typeof OTHER_FILES>
 export type DataFindings = Pick<WrittenData, 'items' | 'unlisted' | 'sizeBytes' | 'omissions' | 'lacksShipped'> & {
   /** The size of the shipped files that were copied too. */
   shippedBytes?: number | undefined
-  /** A hash of the paths and contents of the items. Like `others`, it is set only for a copy. */
+  /** A hash of the paths and contents of the items. Like `others`, it is set only if the files were copied. */
   digest?: string | undefined
   others?: OtherFiles | undefined
 }

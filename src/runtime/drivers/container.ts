@@ -334,7 +334,7 @@ export class Container {
   async #prepareMounts(): Promise<string[]> {
     const { spec } = this.#runSpec
     this.#mounts = await mountBinds(this.#needs, spec)
-    return this.#engine.mountCopies.create(this.name, this.#mounts, {
+    return this.#engine.writableMounts.create(this.name, this.#mounts, {
       writable: this.#program.writableMounts,
       user: spec.manifest.user,
     })

@@ -9,7 +9,7 @@ import { readIntoSlabs } from '../../service/child/slab-reading.ts'
 export interface LinkSockets {
   /** The node's end. */
   readonly near: Socket
-  /** The child's end. The node closes its copy once the child has started. */
+  /** The child's end. The node closes its own descriptor once the child has started. */
   readonly far: Socket
 }
 

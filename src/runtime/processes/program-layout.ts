@@ -58,7 +58,7 @@ export interface LayoutRequest {
 }
 
 /** The files of a bundle are read-only and private. */
-const WRITABLE_COPY = { directory: 0o755, file: (mode: number): number => (mode & 0o100 ? 0o755 : 0o644) }
+const WRITABLE_MODES = { directory: 0o755, file: (mode: number): number => (mode & 0o100 ? 0o755 : 0o644) }
 
 /**
  * Creates a program's home, volumes and scratch folders, and decides where it sees them.
@@ -82,7 +82,7 @@ export async function openLayout(request: LayoutRequest): Promise<ProgramLayout>
     throw new RpcError('P2P_SERVICE_LOAD_FAILED', `exec.volumes: ${name} is not a volume of the service`)
   }
   for (const [path, name] of Object.entries(inside))
-    await ensureVolumeFolder(pathOf(name), () => seedVolume(join(folder, path), pathOf(name), WRITABLE_COPY))
+    await ensureVolumeFolder(pathOf(name), () => seedVolume(join(folder, path), pathOf(name), WRITABLE_MODES))
   if (homeVolume !== undefined)
     await ensureVolumeFolder(pathOf(homeVolume), () =>
       turnHomeIntoVolume(stateDirectory, spec.name, pathOf(homeVolume)),
@@ -171,14 +171,14 @@ function runDirectoryOf({ stateDirectory, spec }: LayoutRequest, id: string): st
   return scratchDirectoryOf(stateDirectory, spec.name, id.replace(/.*#/, ''))
 }
 
-/** Each start gets a fresh copy of the bundle's files, so a PID file that a killed process has left behind cannot block the next one. */
+/** Each start gets a fresh duplicate of the bundle's files, so a PID file that a killed process has left behind cannot block the next one. */
 function scratchFolders({ folder, user }: LayoutRequest, paths: readonly string[], directory: string): RunFolders {
   const binds = paths.map((path, index) => ({ source: join(directory, String(index)), target: join(folder, path) }))
   const fillScratch = async (): Promise<void> => {
     await removeFolder(directory)
     for (const { source, target } of binds) {
       await mkdir(source, { recursive: true, mode: 0o700 })
-      await copyFolder(target, source, WRITABLE_COPY)
+      await copyFolder(target, source, WRITABLE_MODES)
       if (user) await chownTree(user, source)
     }
   }

@@ -21,7 +21,7 @@ import { dataDirectoryOf } from './service-directories.ts'
 /** Prefix of a volume that is being filled. A data directory's entries with this prefix do not count as data. */
 const SEEDING = '.p2p-data-arriving-seed-'
 
-/** The permissions of a copy. */
+/** The permissions of a duplicate. */
 interface CopyModes {
   directory: number
   file: (mode: number, name: string) => number

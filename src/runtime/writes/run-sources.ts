@@ -74,7 +74,7 @@ export class RunSources {
     }
 
     const temporary = join(watchedRunsOf(this.#stateDirectory), `${data.key}.${examination.copy ? 'files' : 'heads'}`)
-    const request = { ...examination, mounted: existingCopiesOf(run) }
+    const request = { ...examination, mounted: existingMountsOf(run) }
     return examineChanges({ client: this.#engine.client, container, signal }, temporary, request)
   }
 
@@ -113,7 +113,7 @@ export class RunSources {
 
   #requestFor(run: WatchedRun, { entriesMax, copy, lists }: Examination): ToolRequest {
     const request = { ...(run.layers as Layers), base: run.data.base, entriesMax, copy, lists }
-    if (run.container !== undefined) return { ...request, mounted: existingCopiesOf(run) }
+    if (run.container !== undefined) return { ...request, mounted: existingMountsOf(run) }
     if (!copy) return request
     return { ...request, upper: this.#parkedPathOf(run), temporary: undefined, copy: { ...copy, mayLink: true } }
   }
@@ -129,6 +129,6 @@ export class RunSources {
 }
 
 /** A container may have ended before its files were copied. */
-function existingCopiesOf({ mounted = [] }: WatchedRun): MountedFile[] {
+function existingMountsOf({ mounted = [] }: WatchedRun): MountedFile[] {
   return mounted.filter(({ copy }) => existsSync(copy))
 }

@@ -27,8 +27,8 @@ export async function runToolInEngine(
   requests: readonly ToolRequest[],
   signal: AbortSignal,
 ): Promise<ExaminationResult[]> {
-  const copies = requests.flatMap(({ mounted = [] }) => mounted.map(({ copy }) => dirname(dirname(copy))))
-  const stores = new Set([...requests.map(({ upper }) => layerStoreOf(upper)), ...copies])
+  const mountFolders = requests.flatMap(({ mounted = [] }) => mounted.map(({ copy }) => dirname(dirname(copy))))
+  const stores = new Set([...requests.map(({ upper }) => layerStoreOf(upper)), ...mountFolders])
   const targets = requests.flatMap(({ copy }) =>
     [copy, copy?.shipped, copy?.others].flatMap((each) => each?.directory ?? []),
   )

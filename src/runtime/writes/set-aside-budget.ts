@@ -1,10 +1,10 @@
-/* Decides which sets of files a node can do without, and when it has no space for more. It never gives up the only copy of a file. */
+/* Decides which sets of files a node can do without, and when it has no space for more. It never gives up a file that exists nowhere else. */
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { MINUTE_MS } from '../../base/time.ts'
 import type { OtherFiles, WrittenData } from '../contract/written-data.ts'
 
 const COPY_BYTES_MAX = 20 * 1_024 ** 3
-/** Copies leave this much of the disk to the node and its services. */
+/** Duplicates leave this much of the disk to the node and its services. */
 const RESERVED_BYTES = 256 * 1_024 ** 2
 /** A small database still survives on a disk that is nearly full. */
 const SCARCE = { bytesMax: 16 * 1_024 ** 2, share: 0.1 }
@@ -40,7 +40,7 @@ export interface Shortage {
   blocksRestarts: boolean
 }
 
-/** Returns how much of the free space a copy may take. */
+/** Returns how much of the free space a duplicate may take. */
 export function usableBytes(freeBytes: number): number {
   return Math.max(freeBytes - RESERVED_BYTES, scarceBytes(freeBytes))
 }
@@ -50,7 +50,7 @@ export function heldBytesMax(freeBytes: number): number {
   return Math.min(COPY_BYTES_MAX, usableBytes(freeBytes) / 2)
 }
 
-/** Returns how much the copy of a run's files may take. If they do not fit, their original stays too, so the copy gets only half of the space. */
+/** Returns how much the duplicate of a run's files may take. If they do not fit, their original stays too, so the duplicate gets only half of the space. */
 export function allowedBytes({ freeBytes, heldKeys }: Shelf<BudgetedSet>, run: BudgetedSet): number {
   // The leader has checked that all the held runs of this node fit.
   if (heldKeys.has(run.key)) return Math.min(COPY_BYTES_MAX, usableBytes(freeBytes))

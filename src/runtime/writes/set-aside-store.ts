@@ -207,7 +207,7 @@ export class SetAsideStore {
   }
 }
 
-/** Returns when volumes have had a set's data for long enough, or when its notice of a loss ends. The only copy of a file never expires. */
+/** Returns when volumes have had a set's data for long enough, or when its notice of a loss ends. A file that exists nowhere else never expires. */
 export function expiryOf({ items, omissions, isCopied, original, endedMs = 0 }: StoredSet): number | undefined {
   if (original !== undefined) return undefined
 

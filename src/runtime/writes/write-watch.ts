@@ -85,7 +85,7 @@ export class WriteWatch implements Component {
   readonly #running = new Set<WatchedRun>()
   readonly #ending = new Map<WatchedRun, Ending>()
   readonly #scans = new SerialQueue()
-  readonly #copies = new SerialQueue()
+  readonly #copying = new SerialQueue()
   /** Each run has its own queue, because it waits for its record before it starts. */
   readonly #records = new Map<WatchedRun, SerialQueue>()
   readonly #listeners = new Listeners()
@@ -122,7 +122,7 @@ export class WriteWatch implements Component {
 
   async stop(): Promise<void> {
     this.#timer?.cancel()
-    await untilAborted(this.#copies.settled, AbortSignal.timeout(STOP_MS_MAX)).catch(() => {})
+    await untilAborted(this.#copying.settled, AbortSignal.timeout(STOP_MS_MAX)).catch(() => {})
     this.#stopping.abort(new Error('The node is stopping'))
     await Promise.all(this.#records.values().map(({ settled }) => settled))
   }
@@ -145,7 +145,7 @@ export class WriteWatch implements Component {
   }
 
   /**
-   * Refuses a step that would leave more files while the node has no space for them. Deleting older ones could lose their only copy.
+   * Refuses a step that would leave more files while the node has no space for them. Deleting older ones could lose files that exist nowhere else.
    * @param step a `change` has not stopped anything yet. A `start` may be all that brings the service back, so it is refused last
    * @throws {RpcError} P2P_SERVICE_START_FAILED
    */
@@ -181,7 +181,7 @@ export class WriteWatch implements Component {
     const adopted = siblings.find((each) => each.instance === id && each.container === container)
     const run: WatchedRun = adopted ?? { data, instance: id, container, layers }
     if (isRelease) run.data.isRelease = true
-    if (container !== undefined) run.mounted ??= await this.#needs.engine?.mountCopies.list(container, spec)
+    if (container !== undefined) run.mounted ??= await this.#needs.engine?.writableMounts.list(container, spec)
     this.#running.add(run)
     if (output) this.#watchForMemoryDatabase(run, spec, output)
     await this.#save(run)
@@ -359,7 +359,7 @@ export class WriteWatch implements Component {
   }
 
   #attempt(run: WatchedRun, ending: Ending): Promise<void> {
-    ending.work ??= this.#copies
+    ending.work ??= this.#copying
       .run(() => this.#finish(run, ending))
       .catch((error: unknown) => this.#warn(run.data, 'Failed to set files aside; will retry', error))
       .finally(() => {

@@ -8,8 +8,8 @@ import type { BytePipe, ChildChannel } from './child-channel.ts'
 export function portPipe(port: MessagePort | Worker, close: () => void): BytePipe {
   return {
     write(bytes, done) {
-      const copy = new Uint8Array(bytes)
-      port.postMessage(copy, [copy.buffer])
+      const clone = new Uint8Array(bytes)
+      port.postMessage(clone, [clone.buffer])
       done()
     },
     close,

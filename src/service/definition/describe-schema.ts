@@ -124,18 +124,18 @@ async function zod3Converter(): Promise<Converter> {
 function withoutNotes(value: unknown, place: string, undescribed: string[]): unknown {
   if (Array.isArray(value)) return value.map((part) => withoutNotes(part, place, undescribed))
   if (typeof value !== 'object' || value === null) return value
-  const copy: Record<string, unknown> = {}
+  const clone: Record<string, unknown> = {}
   for (const [key, part] of Object.entries(value)) {
     if (key === '$comment' && typeof part === 'string' && part.startsWith(NOTE)) {
       undescribed.push(`${place} (${part.slice(NOTE.length)})`)
     } else if (key === 'properties') {
-      copy[key] = Object.fromEntries(
+      clone[key] = Object.fromEntries(
         Object.entries(part as object).map(([name, property]) => [
           name,
           withoutNotes(property, `${place}.${name}`, undescribed),
         ]),
       )
-    } else copy[key] = withoutNotes(part, key === 'items' ? `${place}[]` : place, undescribed)
+    } else clone[key] = withoutNotes(part, key === 'items' ? `${place}[]` : place, undescribed)
   }
-  return copy
+  return clone
 }

@@ -206,7 +206,7 @@ function surround(service: string, methods: LoadedMethod[], aroundCall: AroundCa
 }
 
 /**
- * Returns undefined if the class does not override `aroundCall`. This check also works for a service that bundles its own copy of
+ * Returns undefined if the class does not override `aroundCall`. This check also works for a service that bundles its own instance of
  * `BaseService`.
  */
 function ownAroundCall(service: BaseService): AroundCall | undefined {

@@ -7,7 +7,7 @@ import { messageOf } from '../../base/errors.ts'
 import { isTypeScriptModule, loadPackage, resolveImport } from './module-resolution.ts'
 import { isRelative } from './source-imports.ts'
 
-/** Specifier that services use to import the SDK. It always resolves to the SDK of the running release, not to an installed copy. */
+/** Specifier that services use to import the SDK. It always resolves to the SDK of the running release, not to an installed one. */
 const SDK_SPECIFIER = 'p2p-core/service'
 
 export interface ModuleLoaderOptions {

@@ -49,13 +49,13 @@ function keyOf(part: PropertyKey | { readonly key: PropertyKey }): PropertyKey {
 
 const ISO_DATE = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[-+]\d\d:\d\d))?$/
 
-/** Returns a copy of `value` with the string at `path` converted to a date. */
+/** Returns a clone of `value` with the string at `path` converted to a date. */
 function withDate(value: unknown, [key, ...path]: readonly PropertyKey[]): unknown {
   if (key === undefined) return typeof value === 'string' && ISO_DATE.test(value) ? new Date(value) : value
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, key)) return value
-  const copy = (Array.isArray(value) ? [...value] : { ...value }) as Record<PropertyKey, unknown>
-  copy[key] = withDate(copy[key], path)
-  return copy
+  const clone = (Array.isArray(value) ? [...value] : { ...value }) as Record<PropertyKey, unknown>
+  clone[key] = withDate(clone[key], path)
+  return clone
 }
 
 /** @throws {RpcError} P2P_RPC_INVALID_PARAMS with the path of each issue */

@@ -1,6 +1,6 @@
 /*
- * A service may bundle its own copy of this module, which would break `instanceof`. The node checks for these symbols instead, because the
- * symbols are identical in every copy.
+ * A service may bundle its own instance of this module, which would break `instanceof`. The node checks for these symbols instead, because the
+ * symbols are identical in every instance.
  */
 
 /** Set on the prototype of every service class. */

@@ -180,7 +180,7 @@ function addressOf({ headers, socket }: IncomingMessage): string {
   return String(headers['x-forwarded-for'] ?? socket.remoteAddress).split(',', 1)[0] as string
 }
 
-/** Reads the caller from the request headers. These headers can be trusted, because the gateway removes any copies that the client sends. */
+/** Reads the caller from the request headers. These headers can be trusted, because the gateway removes any that the client sends. */
 function callerOf(headers: Headers): { name?: string; role?: UserRole } {
   const name = headers.get('x-p2p-user')
   const role = USER_ROLES.find((each) => each === headers.get('x-p2p-role'))

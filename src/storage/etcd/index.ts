@@ -10,5 +10,5 @@ export { CA_GUARD, clearKeyspace, dropClusterEntries, moveIn, moveOut, writeClus
 export type { EtcdNeeds } from './needs.ts'
 export { holdPeerPort, peerPortProblem } from './peer-port.ts'
 export { findEtcd, versionProblem } from './program.ts'
-export { withRecoveredCopy } from './recovered-copy.ts'
+export { withRecoveredEtcd } from './recovered-etcd.ts'
 export type { EtcdTerm } from './term.ts'

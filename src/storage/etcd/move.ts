@@ -45,7 +45,7 @@ type Pair = Pick<Entry, 'key' | 'value'>
 
 /**
  * Copies the cluster's entries from the vault into etcd, replacing anything that an interrupted attempt left there. No leader can be elected
- * until the copy is complete. The vault is not changed, and its cluster entries must not change during the call.
+ * until the transfer is complete. The vault is not changed, and its cluster entries must not change during the call.
  * @param term the first leader's term is higher than this
  * @throws {StorageError} P2P_CLUSTER_REFUSED if coordinators of the same cluster are using this etcd cluster
  */
@@ -58,7 +58,7 @@ export async function moveIn(
   const entries = (await vault.store.range(''))
     .map(({ key, value }) => ({ key: key === rootKeyEntry ? ROOT_KEY_ENTRY : key, value }))
     .filter(({ key }) => isClusterKey(key))
-  // After a completed move the vault has no cluster entries, and another move would replace the only copy of the state with nothing.
+  // After a completed move the vault has no cluster entries, and another move would replace the only state with nothing.
   if (!entries.some(({ key }) => key === ROOT_KEY_ENTRY)) {
     throw refusalError(`Cannot copy the state into etcd: the vault does not contain the root CA key (${rootKeyEntry})`)
   }
@@ -141,7 +141,7 @@ export async function clearKeyspace(keyspace: Keyspace): Promise<void> {
   await keyspace.client.call('kv/txn', request, { isRepeatable: true })
 }
 
-/** Empties the keyspace and returns the fence for the copy. A delayed write from an earlier attempt fails against the new fence. */
+/** Empties the keyspace and returns the fence for the transfer. A delayed write from an earlier attempt fails against the new fence. */
 async function beginMove(keyspace: Keyspace): Promise<Fence> {
   const { client } = keyspace
   const { root, leader, moving } = keysOf(keyspace)

@@ -38,7 +38,7 @@ export class ByteReader {
     return value
   }
 
-  /** A copy of the next `length` bytes. */
+  /** A clone of the next `length` bytes. */
   raw(length: number): Uint8Array {
     const start = this.#advance(length)
     return new Uint8Array(this.#bytes.subarray(start, start + length))

@@ -43,7 +43,7 @@ export interface Job {
 
 export const JOB_COLUMNS = 'id, name, state, start_after AS "startAfter", output'
 
-/** A queue for each method lets a method pause alone. The project's name keeps a copy of the data in another project from running them. */
+/** A queue for each method lets a method pause alone. The project's name keeps a duplicate of the data in another project from running them. */
 export function queueOf(project: string, method: string): string {
   return `${project}/${method}`
 }

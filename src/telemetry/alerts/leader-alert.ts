@@ -56,7 +56,7 @@ export class LeaderAlert {
     await this.#outbox.start(this.#targets.senders)
   }
 
-  /** Keeps a copy of the cluster's stored targets. Never rejects, because a full disk must not hold up the caller. */
+  /** Keeps a cache of the cluster's stored targets. Never rejects, because a full disk must not hold up the caller. */
   async noteTargets(targets: readonly StoredTarget[]): Promise<void> {
     try {
       if (await this.#targets.replace(targets)) await this.#outbox.setSenders(this.#targets.senders)

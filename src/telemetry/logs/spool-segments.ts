@@ -142,7 +142,7 @@ export class SpoolSegments {
    * @returns undefined if there are none
    */
   async read(from: number, { linesMax, charactersMax }: BatchLimits): Promise<StoredLines | undefined> {
-    // Iterate over a copy, because another reader's progress may remove segments in the meantime.
+    // Iterate over a clone, because another reader's progress may remove segments in the meantime.
     for (const segment of this.#segments.slice(Math.max(0, this.#indexOf(from)))) {
       const found = await this.#readSegment(segment, from, { linesMax, charactersMax })
       if (found) return found

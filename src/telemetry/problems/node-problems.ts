@@ -48,7 +48,7 @@ const DISK_WARNING_PERCENT = 90
 const DISK_ERROR_PERCENT = 97
 /** A warning is shown if a disk is expected to fill up within this many hours, even if it still has free space. */
 const DISK_FULL_WARNING_HOURS = 24
-/** On an emptier disk, a fast rate usually comes from one large copy, or from a file that has since been deleted. */
+/** On an emptier disk, a fast rate usually comes from one large transfer, or from a file that has since been deleted. */
 const DISK_FORECAST_PERCENT_MIN = 25
 /**
  * Clock skew that triggers a warning. The threshold is low because the validity of certificates and tokens is checked to the second. By

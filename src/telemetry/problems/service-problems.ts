@@ -177,16 +177,18 @@ export function deploymentProblems(status: DeployedService, nowMs: number): Find
     })
   }
   // A lost machine has returned with its data, or a second instance ran during a partition.
-  const copies = [...new Set([...strays.filter(({ hasData }) => hasData).map(({ nodeId }) => nodeId), ...unusedDataOn])]
-  if (copies[0] !== undefined) {
+  const otherNodes = [
+    ...new Set([...strays.filter(({ hasData }) => hasData).map(({ nodeId }) => nodeId), ...unusedDataOn]),
+  ]
+  if (otherNodes[0] !== undefined) {
     found.push({
       id: `data/${service}/split`,
       cause: 'data-split',
       severity: 'warning',
-      title: `${service} has a second set of data on ${copies.join(', ')}`,
+      title: `${service} has a second set of data on ${otherNodes.join(', ')}`,
       detail:
         'The service does not use this data, which may hold writes that the data in use lacks. The two sets are never merged.',
-      node_id: copies[0],
+      node_id: otherNodes[0],
     })
   }
   return found.map((finding) => ({ ...finding, service }))

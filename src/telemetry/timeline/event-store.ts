@@ -47,7 +47,7 @@ interface CopiedChange {
   states: readonly State[]
 }
 
-/** Prefix of the states that hold the position reached in each source of copies. */
+/** Prefix of the states that hold the position reached in each source of mirrored events. */
 const COPIED = 'copied/'
 
 const TITLE_CHARACTERS_MAX = 300
@@ -128,7 +128,7 @@ export class EventStore implements Timeline, EventRecorder, Component {
     })
   }
 
-  /** Reports the events and states that are recorded on this node, but not copies. @returns a function that removes the listener */
+  /** Reports the events and states that are recorded on this node, but not mirrored ones. @returns a function that removes the listener */
   onChange(listener: (change: Change) => void): () => void {
     return this.#recorded.add(listener)
   }
@@ -142,7 +142,7 @@ export class EventStore implements Timeline, EventRecorder, Component {
    * Stores another coordinator's events and states, and waits for the write. A failed write is retried in the background.
    * @param source identifies the sequence; a change is ignored unless its `seq` is higher than all earlier ones from that source
    */
-  async addCopies(source: string, changes: readonly CopiedChange[]): Promise<void> {
+  async addMirrored(source: string, changes: readonly CopiedChange[]): Promise<void> {
     const position = COPIED + source
     for (const { seq, event, states } of changes) {
       this.#defer(() => {

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { AuditCopies, AuditFeed } from '../../base/logging/audit.ts'
+import type { AuditMirrors, AuditFeed } from '../../base/logging/audit.ts'
 import type { Component } from '../../base/component.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
@@ -15,8 +15,8 @@ export interface HistoryCopierNeeds {
   log: Logger
   membership: Membership
   spool: Pick<LogSpool, 'addMarked'>
-  audit: AuditFeed & { readonly copies: Pick<AuditCopies, 'add'> }
-  timeline: Pick<EventStore, 'onChange' | 'states' | 'addCopies'>
+  audit: AuditFeed & { readonly mirrors: Pick<AuditMirrors, 'add'> }
+  timeline: Pick<EventStore, 'onChange' | 'states' | 'addMirrored'>
 }
 
 /** Exchanges timeline events and audit records with the other coordinators. */
@@ -28,7 +28,7 @@ export interface HistoryCopier extends Component {
 const STATES_PER_LINE = 100
 
 const text = z.string().optional()
-const COPY = z.object({
+const MIRRORED = z.object({
   // Loose, so that fields of later releases are kept.
   audit: z
     .looseObject({
@@ -66,8 +66,8 @@ export function createHistoryCopier({ log, membership, spool, audit, timeline }:
   /** The leadership and the coordinators for which all states were last copied. */
   let copiedFor = ''
 
-  function send(copy: object): void {
-    if (membership.self().record.term !== undefined) spool.addMarked(copy)
+  function send(entry: object): void {
+    if (membership.self().record.term !== undefined) spool.addMarked(entry)
   }
 
   function sendAllStates(): void {
@@ -99,16 +99,19 @@ export function createHistoryCopier({ log, membership, spool, audit, timeline }:
       if (role === undefined)
         throw new RpcError('P2P_RPC_OVERLOADED', `The role of ${nodeId} is not known yet. Try again later`)
       if (role !== 'coordinator') return
-      const copies = lines.flatMap(({ seq, copy }) => {
-        const { data } = COPY.safeParse(copy)
+      const mirrored = lines.flatMap(({ seq, copy: entry }) => {
+        const { data } = MIRRORED.safeParse(entry)
         return data ? { ...data, seq } : []
       })
-      if (copies.length < lines.length) {
-        log.warning('Ignored malformed events or audit records', { node: nodeId, count: lines.length - copies.length })
+      if (mirrored.length < lines.length) {
+        log.warning('Ignored malformed events or audit records', {
+          node: nodeId,
+          count: lines.length - mirrored.length,
+        })
       }
       // The late lines of a former leader are still history, but its states are out of date.
       const isCurrent = (leaderOf(membership)?.record.nodeId ?? nodeId) === nodeId
-      const changes = copies
+      const changes = mirrored
         .filter(({ event, states }) => event ?? states)
         .map(({ seq, event, states = [] }) => ({
           seq,
@@ -116,10 +119,10 @@ export function createHistoryCopier({ log, membership, spool, audit, timeline }:
           states: isCurrent ? states : [],
         }))
       await Promise.all([
-        timeline.addCopies(`${nodeId}/${epoch}`, changes),
-        audit.copies.add(
+        timeline.addMirrored(`${nodeId}/${epoch}`, changes),
+        audit.mirrors.add(
           nodeId,
-          copies.flatMap((copy) => copy.audit ?? []),
+          mirrored.flatMap((entry) => entry.audit ?? []),
         ),
       ])
     },

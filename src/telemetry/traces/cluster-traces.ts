@@ -210,8 +210,8 @@ function placedSpanOf({ logger, fieldsJson, nodeId, clockOffsetMs }: LogLine): P
 
 /** A span may be both in the store and in memory. The first counts. */
 function distinctSpans(spans: readonly PlacedSpan[]): PlacedSpan[] {
-  const copies = Map.groupBy(spans, ({ nodeId, span_id: spanId }) => `${nodeId} ${spanId}`)
-  return [...copies.values()].map(([first]) => first as PlacedSpan)
+  const duplicates = Map.groupBy(spans, ({ nodeId, span_id: spanId }) => `${nodeId} ${spanId}`)
+  return [...duplicates.values()].map(([first]) => first as PlacedSpan)
 }
 
 function distinctLines(lines: readonly LogLine[]): LogLine[] {

@@ -54,7 +54,7 @@ export class BulkSender {
     else callback()
   }
 
-  /** Writes the frame, or queues a copy of it. */
+  /** Writes the frame, or queues a clone of it. */
   send(key: number, kind: number, payload: Uint8Array, rest?: Uint8Array): void {
     const length = payload.length + (rest?.length ?? 0)
     this.#window.wake(this.#needs.clock.nowMs())

@@ -20,7 +20,7 @@ export interface PeersLimits extends ChannelLimits, StreamLimits {
    * When a second process requests a channel under a connected peer's identity, the existing channel is probed. This is how long to wait for
    * the probe's response.
    */
-  copyProbeMs: number
+  cloneProbeMs: number
   /** How long a moved or released channel stays open for outstanding responses. */
   moveGraceMs: number
   /** Maximum number of open channels per peer, counting both the active channel and retired ones. */
@@ -38,7 +38,7 @@ export const DEFAULT_PEERS_LIMITS: PeersLimits = {
   relayDelayMs: 1_000,
   relayAgainDelayMs: 50,
   // A process that stalls for less than this time is not displaced by another process with the same identity.
-  copyProbeMs: 2_500,
+  cloneProbeMs: 2_500,
   checkMs: 1_000,
   // If sent data gets no reply, a PING is sent within 1 s, and the channel is closed 2 s later if it stays silent. By then TCP has
   // retransmitted three times. An idle channel is pinged often enough to keep firewall and NAT entries alive (they last 60 s or more). On idle

@@ -62,7 +62,7 @@ export interface PeersNeeds {
 export interface NotAccepted {
   reason: string
   /** True if another machine was already using this node's identity; false if the certificate was rejected. */
-  isCopy: boolean
+  isClone: boolean
   /** The peer's address, if it knows that the certificate has been revoked. `reason` then names the serial. */
   revokedBy?: string
 }
@@ -359,12 +359,12 @@ class ChannelRegistry implements MovablePeers, Component {
     if (refusal.status === 409 && open) return open
     if (refusal.status === 409 || refusal.status === 503)
       throw unreachable(address, `${peer.nodeId} is not accepting channels right now (${refusal.detail})`)
-    const isCopy = refusal.code === 'P2P_TRANSPORT_NODE_COPIED'
+    const isClone = refusal.code === 'P2P_TRANSPORT_NODE_COPIED'
     const revoked = refusal.code === 'P2P_PKI_REVOKED' && { revokedBy: address }
-    if (refusal.status === 403) this.#needs.onNotAccepted?.(peer, { reason: refusal.detail, isCopy, ...revoked })
+    if (refusal.status === 403) this.#needs.onNotAccepted?.(peer, { reason: refusal.detail, isClone, ...revoked })
     const message = `${peer.nodeId} at ${address} refused the channel: ${refusal.detail}`
     const details = { peer: peer.nodeId, address, status: refusal.status }
-    throw new TransportError(isCopy ? 'P2P_TRANSPORT_NODE_COPIED' : 'P2P_TRANSPORT_REFUSED', message, details)
+    throw new TransportError(isClone ? 'P2P_TRANSPORT_NODE_COPIED' : 'P2P_TRANSPORT_REFUSED', message, details)
   }
 
   // ---- Accepting ----
@@ -404,11 +404,11 @@ class ChannelRegistry implements MovablePeers, Component {
 
   /**
    * Distinguishes a restarted node from a clone. A restarted node has lost its old channel. If that channel still responds, the request comes
-   * from a second machine with a copy of the disk, and is refused. Never rejects.
+   * from a second machine with a clone of the disk, and is refused. Never rejects.
    */
   async #acceptUnlessCopied(request: IncomingRequest, { nodeId }: NodeIdentity): Promise<void> {
     const first = this.#channels.get(nodeId)?.channel
-    if (!(await first?.answers(this.#limits.copyProbeMs))) {
+    if (!(await first?.answers(this.#limits.cloneProbeMs))) {
       first?.cut('the peer restarted')
       this.#onRequest(request)
       return

@@ -42,7 +42,7 @@ export class SendWindow {
     return Math.max(SLICE_BYTES_MIN, Math.ceil(this.#window.bytes / SLICES))
   }
 
-  /** Whether a frame of this size is sent in one piece. Splitting costs a copy at each end, which only a small window justifies. */
+  /** Whether a frame of this size is sent in one piece. Splitting means copying at each end, which only a small window justifies. */
   fitsEntirely(bytes: number): boolean {
     return bytes <= this.sliceBytes || (this.#window.bytes >= FAST_WINDOW_BYTES && bytes <= this.#window.bytes)
   }

@@ -16,9 +16,9 @@ export interface ReplaceNeeds {
 type Metadata = Omit<BundleManifest, 'format' | 'files'>
 
 /**
- * Stores a copy of a bundle with other images or base images. It has the bytes that a deploy of the same files would
+ * Stores a duplicate of a bundle with other images or base images. It has the bytes that a deploy of the same files would
  * upload, so the next deploy finds nothing to change.
- * @returns the copy's digest
+ * @returns the duplicate's digest
  */
 export function replaceImages(
   needs: ReplaceNeeds,
@@ -29,7 +29,7 @@ export function replaceImages(
   return repackBundle(needs, bundle, (metadata) => withImages(metadata, images), signal)
 }
 
-/** Stores a copy of a bundle with the same files. @returns the copy's digest */
+/** Stores a duplicate of a bundle with the same files. @returns the duplicate's digest */
 export async function repackBundle(
   needs: ReplaceNeeds,
   bundle: string,
@@ -73,9 +73,9 @@ async function unpack(
       head = new TextDecoder().decode(bytes)
     },
     async onFile({ path, sizeBytes, isExecutable }, content) {
-      const copy = join(directory, String(files.length))
-      await writeFile(copy, content)
-      files.push({ path, sizeBytes, isExecutable, content: () => readFrom(copy, 0) })
+      const duplicate = join(directory, String(files.length))
+      await writeFile(duplicate, content)
+      files.push({ path, sizeBytes, isExecutable, content: () => readFrom(duplicate, 0) })
     },
   })
 

@@ -529,7 +529,7 @@ describe('containers', { skip: NO_ENGINE }, () => {
       await incoming.commit()
       assert.equal(await show(), 'seed kept 999 700\n 999 644\n')
 
-      const replaced = async () => (await target.copies('app')).filter(({ kind }) => kind === 'replaced')
+      const replaced = async () => (await target.listUnused('app')).filter(({ kind }) => kind === 'replaced')
       const changed = (await replaced())[0] ?? assert.fail('the replaced volume is not listed')
       assert.ok((await target.measureUnused(changed, new AbortController().signal)).sizeBytes)
       await (await target.beginImport('app', changed)).commit()

@@ -17,7 +17,7 @@ import {
   readClusterEntries,
   removeMember,
   versionProblem,
-  withRecoveredCopy,
+  withRecoveredEtcd,
 } from '../../../src/storage/etcd/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { bytesOf, refusal } from '../../unit/storage/support.ts'
@@ -85,7 +85,7 @@ describe('a supervised member', { skip, concurrency: true }, () => {
     assert.match(await eventually(() => again.problem), /is missing. Remove this coordinator and add it again/)
     assert.ok(!existsSync(join(directory, 'data')))
     await assert.rejects(
-      withRecoveredCopy(needs, { directory }, async () => {}),
+      withRecoveredEtcd(needs, { directory }, async () => {}),
       refused('There is no etcd data'),
     )
   })
@@ -162,7 +162,7 @@ describe('a supervised member', { skip, concurrency: true }, () => {
     await b.member.stop()
     await eventually(async () => (await inspectEtcd(a.client)).problems[0]?.includes('no quorum'))
     await a.member.stop()
-    const entries = await withRecoveredCopy(needs, a, (client) =>
+    const entries = await withRecoveredEtcd(needs, a, (client) =>
       readClusterEntries({ ...keyspace, client }, 'secrets/'),
     )
     assert.deepEqual(

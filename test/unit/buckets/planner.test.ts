@@ -65,7 +65,7 @@ class Cluster {
       reports,
       reportOf: (nodeId) => reports.get(nodeId)?.assignments[0],
       isOnline: (nodeId) => reports.has(nodeId),
-      bestCopy: () => 'Restore the backup',
+      bestSourceText: () => 'Restore the backup',
     })
   }
 

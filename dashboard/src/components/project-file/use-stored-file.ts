@@ -33,7 +33,7 @@ export function useRepositoryChange<Result, Input = void>(change: (input: Input)
   })
 }
 
-/** Whether the cluster's copy of the project file is the one that pushes deploy. */
+/** Whether the cluster's project file is the one that pushes deploy. */
 export function usesStoredFile(repository: Repository | undefined): boolean {
   return repository?.stored_file !== undefined && !repository.last_push?.has_own_file
 }

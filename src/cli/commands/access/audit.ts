@@ -105,7 +105,7 @@ async function exportAll(cli: CliContext, session: Session, flags: Flags): Promi
   return 0
 }
 
-/** Yields the node's own records and its copies of other coordinators' records, newest first. Fetches `limit` records per request. */
+/** Yields the node's own records and its mirrors of other coordinators' records, newest first. Fetches `limit` records per request. */
 async function* mergedRecords(
   session: Session,
   { who, act, since }: Flags,
@@ -113,18 +113,20 @@ async function* mergedRecords(
 ): AsyncGenerator<ApiAuditRecord> {
   const own = await session.call('GET /api/audit', { query: { limit, who, act, since } })
   const { url } = session
-  const pageOf = async (copy: string | undefined, before?: number) => {
-    const { records } = await session.call('GET /api/audit', { query: { limit, before, copy, who, act, since } })
+  const pageOf = async (mirror: string | undefined, before?: number) => {
+    const { records } = await session.call('GET /api/audit', {
+      query: { limit, before, copy: mirror, who, act, since },
+    })
     if (session.url !== url)
       throw new CliError(
         'P2P_CLI_UNREACHABLE',
         `${url} stopped responding, so the output is incomplete. Run the command again`,
       )
-    return { copy, records, isFull: records.length === limit }
+    return { copy: mirror, records, isFull: records.length === limit }
   }
   const logs = [
     { copy: undefined, records: own.records, isFull: own.records.length === limit },
-    ...(await Promise.all((own.copies ?? []).map((copy) => pageOf(copy)))),
+    ...(await Promise.all((own.copies ?? []).map((mirror) => pageOf(mirror)))),
   ]
   for (;;) {
     const log = logs.reduce((a, b) => ((b.records[0]?.time ?? '') > (a.records[0]?.time ?? '') ? b : a))

@@ -60,14 +60,14 @@ async function confirmRecovery(cli: CliContext, flags: FlagsOf<typeof confirmRec
     return
   }
   const { services, hosts } = flags
-  const { copy } = wordsOf(recovery)
-  const nameOf = (choice: string): string => (choice === 'backup' ? copy : choice)
+  const { origin } = wordsOf(recovery)
+  const nameOf = (choice: string): string => (choice === 'backup' ? origin : choice)
   if (!flags.yes) {
     cli.stderr.write(textOf(cli, recovery))
     const question = `These users regain access. Services are taken from the ${nameOf(services)}, hosts from the ${nameOf(hosts ?? services)}. Continue?`
     await confirm(cli, question)
   } else if ((hosts ?? services) === 'backup' && recovery.hosts?.length) {
-    cli.stderr.write(`These hosts revert to the ${copy}:\n${hostTable(cli, recovery.hosts, copy)}`)
+    cli.stderr.write(`These hosts revert to the ${origin}:\n${hostTable(cli, recovery.hosts, origin)}`)
   }
   await session.call('POST /api/recovery/confirm', { body: { services, ...(hosts && { hosts }) } })
   if (flags.yes) cli.stderr.write(missingBundlesText(recovery) || '')
@@ -76,7 +76,7 @@ async function confirmRecovery(cli: CliContext, flags: FlagsOf<typeof confirmRec
   )
 }
 
-function wordsOf({ source = 'backup' }: ApiRecovery): { event: string; copy: string } {
+function wordsOf({ source = 'backup' }: ApiRecovery): { event: string; origin: string } {
   return RECOVERY_WORDS[source]
 }
 
@@ -84,29 +84,29 @@ function textOf(cli: CliContext, recovery: ApiRecovery): string {
   const { pending_since: since, services = [], missing_secrets: secrets = [], silent_nodes: silent = [] } = recovery
   if (since === null) return 'No recovery to confirm: the state was not restored, or is already confirmed\n'
   const { people = [], revoked_nodes: revoked = [], acme_credentials: credentials = [] } = recovery
-  const { event, copy } = wordsOf(recovery)
+  const { event, origin } = wordsOf(recovery)
   const parts = [
     `The state was ${event} ${relativeTime(Date.parse(since), cli.wallMs())}. Services keep running unchanged until you confirm.\n`,
     services.length === 0
-      ? `The services on the nodes match the ${copy}.\n`
+      ? `The services on the nodes match the ${origin}.\n`
       : table(cli, services, [
           { title: 'SERVICE', value: ({ service }) => service },
-          { title: `IN THE ${copy.toUpperCase()}`, value: (row) => generationText(row.in_backup) },
+          { title: `IN THE ${origin.toUpperCase()}`, value: (row) => generationText(row.in_backup) },
           { title: 'ON THE NODES', value: (row) => generationText(row.on_nodes) },
         ]),
     secrets.length > 0 &&
-      `The ${copy} lacks the latest values of these secrets. Set them again: ${secrets.map(plain).join(', ')}\n`,
+      `The ${origin} lacks the latest values of these secrets. Set them again: ${secrets.map(plain).join(', ')}\n`,
     missingBundlesText(recovery),
     ...silent.map(({ node_id: node, reason }) => `${plain(node)} has not reported its services: ${plain(reason)}\n`),
     ...hostLines(cli, recovery),
     revoked.length > 0 &&
       table(cli, revoked, [
-        { title: `REVOKED AFTER ${copy.toUpperCase()}`, value: ({ node_id }) => node_id },
+        { title: `REVOKED AFTER ${origin.toUpperCase()}`, value: ({ node_id }) => node_id },
         { title: 'WHEN', value: (row) => relativeTime(Date.parse(row.revoked_at), cli.wallMs()) },
         { title: 'STATUS', value: (row) => (row.is_member ? 'rejoined, remains a member' : 'remains revoked') },
       ]),
     people.length === 0
-      ? `The ${copy} has no users or service accounts.\n`
+      ? `The ${origin} has no users or service accounts.\n`
       : table(cli, people, [
           { title: 'REGAINS ACCESS', value: ({ name }) => name },
           { title: 'ROLE', value: ({ role }) => role },
@@ -116,7 +116,7 @@ function textOf(cli: CliContext, recovery: ApiRecovery): string {
         { title: 'ACME CREDENTIAL', value: ({ label }) => label },
         { title: 'KID', value: ({ kid }) => kid },
       ]),
-    `Remove any access that was revoked after the ${copy} (p2p users remove NAME${credentials.length > 0 ? ', p2p acme revoke KID' : ''}), then run: p2p recovery confirm\n`,
+    `Remove any access that was revoked after the ${origin} (p2p users remove NAME${credentials.length > 0 ? ', p2p acme revoke KID' : ''}), then run: p2p recovery confirm\n`,
   ]
   return parts.filter((part) => part !== false).join('\n')
 }
@@ -130,10 +130,10 @@ function missingBundlesText({ missing_bundles: services = [] }: ApiRecovery): st
 
 function hostLines(cli: CliContext, recovery: ApiRecovery): string[] {
   const { hosts = [], gateways = [], silent_gateways: silent = [], source = 'backup' } = recovery
-  const { copy } = wordsOf(recovery)
+  const { origin } = wordsOf(recovery)
   return [
-    ...(hosts.length > 0 ? [hostTable(cli, hosts, copy)] : []),
-    ...gateways.map(({ node_id: node, change }) => `Gateway ${plain(node)} was ${change} after the ${copy}.\n`),
+    ...(hosts.length > 0 ? [hostTable(cli, hosts, origin)] : []),
+    ...gateways.map(({ node_id: node, change }) => `Gateway ${plain(node)} was ${change} after the ${origin}.\n`),
     ...silent.map(({ node_id: node, reason }) => `The hosts on gateway ${plain(node)} are unknown: ${plain(reason)}\n`),
     source === 'backup'
       ? 'If this coordinator is a gateway, it stays closed until you confirm. Check its hosts first: p2p hosts\n'
@@ -141,10 +141,10 @@ function hostLines(cli: CliContext, recovery: ApiRecovery): string[] {
   ]
 }
 
-function hostTable(cli: CliContext, hosts: NonNullable<ApiRecovery['hosts']>, copy: string): string {
+function hostTable(cli: CliContext, hosts: NonNullable<ApiRecovery['hosts']>, origin: string): string {
   return table(cli, hosts, [
     { title: 'HOST', value: (row) => row.host },
-    { title: `IN THE ${copy.toUpperCase()}`, value: (row) => row.in_backup ?? '–' },
+    { title: `IN THE ${origin.toUpperCase()}`, value: (row) => row.in_backup ?? '–' },
     { title: 'ON THE GATEWAYS', value: (row) => row.on_nodes ?? '–' },
     { title: 'CHANGED SETTINGS', value: (row) => row.changed_settings.join(', ') },
   ])

@@ -121,10 +121,10 @@ async function deleteSetAside(
   service: string,
   flags: FlagsOf<typeof deleteCommand>,
 ): Promise<void> {
-  const { copies, silent_nodes: silent } = await unusedDataOf(session, service)
+  const { copies: directories, silent_nodes: silent } = await unusedDataOf(session, service)
   for (const { node_id: node, reason } of silent) cli.stderr.write(plain(`warning: skipping ${node}: ${reason}`) + '\n')
 
-  const sets = copies.filter((unused) => unused.service === service && unused.written !== undefined)
+  const sets = directories.filter((unused) => unused.service === service && unused.written !== undefined)
   if (sets.length === 0)
     throw new DeployError('P2P_DEPLOY_REFUSED', `${service} has no files that are set aside`, { service })
 
@@ -143,8 +143,8 @@ async function deleteOne(cli: CliContext, session: Session, service: string, id:
 }
 
 async function describeData(cli: CliContext, session: Session, service: string, id: string): Promise<string> {
-  const { copies, silent_nodes: silent } = await unusedDataOf(session, service)
-  const unused = copies.find((each) => each.id === id)
+  const { copies: directories, silent_nodes: silent } = await unusedDataOf(session, service)
+  const unused = directories.find((each) => each.id === id)
   if (unused) {
     const modified = relativeTime(unused.modified_ms, cli.wallMs())
     return plain(`the data in ${unused.path} on ${unused.node_id} (${sizeText(unused)}, modified ${modified})`)

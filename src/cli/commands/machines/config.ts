@@ -73,7 +73,7 @@ const SECRET = /^(key|secret|accessKeyId|clientSecret|webhookSecret|password|sec
 /** Matches the config keys that hold a URL whose path acts as a credential. */
 const SECRET_URL = /^(url|heartbeat)$/
 
-/** Returns a copy with secrets redacted at any depth. */
+/** Returns a clone with secrets redacted at any depth. */
 function withoutSecrets<T>(value: T): T {
   if (Array.isArray(value)) return value.map(withoutSecrets) as T
   if (typeof value !== 'object' || value === null) return value

@@ -20,7 +20,7 @@ import {
 
 export interface StoredDeletionsNeeds extends ProjectErasureNeeds {
   deleted: DeletedProjects
-  copies: Pick<UnusedDataAdmin, 'list'>
+  unusedData: Pick<UnusedDataAdmin, 'list'>
   hasBackups: (directory: string) => boolean
   /** Leaves a directory's backups to the admins. */
   disownBackups: (directory: string) => Promise<void>
@@ -155,12 +155,12 @@ export class StoredDeletions implements ProjectDeletions {
     }
   }
 
-  /** Asks every node, because any may have a copy that was set aside, which the name's next owner could restore. */
+  /** Asks every node, because any may have data that was set aside, which the name's next owner could restore. */
   async #findData(project: string): Promise<{ data: string[]; problems: string[] }> {
-    const { copies, reconciler } = this.#needs
+    const { unusedData, reconciler } = this.#needs
     if (ownServices(this.#needs, project).length === 0) return { data: [], problems: [] }
 
-    const listed = await copies.list()
+    const listed = await unusedData.list()
     const found = [...directoriesWithData(this.#needs, project), ...listed.copies.map(({ service }) => service)]
     const data = ownDirectories(this.#needs, project).filter((directory) => found.includes(directory))
 
@@ -174,11 +174,11 @@ export class StoredDeletions implements ProjectDeletions {
   #dataWarnings(project: string, data: readonly string[]): string[] {
     const own = ownDirectories(this.#needs, project)
     const backedUp = own.filter(this.#needs.hasBackups)
-    const lastCopies = data.filter((directory) => !backedUp.includes(directory))
+    const withoutBackup = data.filter((directory) => !backedUp.includes(directory))
     const warnings: string[] = []
 
-    if (lastCopies.length > 0)
-      warnings.push(`There is no backup of ${lastCopies.join(', ')}, so that data is lost for good`)
+    if (withoutBackup.length > 0)
+      warnings.push(`There is no backup of ${withoutBackup.join(', ')}, so that data is lost for good`)
     if (backedUp.length > 0)
       warnings.push(
         `The backups of ${backedUp.join(', ')} and their keys are kept, and only an admin can restore them. The project's secrets are not in them, so first save any database password or encryption key that this data needs`,

@@ -17,7 +17,7 @@ const CPU_WINDOW_MS = MINUTE_MS
 export interface UsageMeterNeeds extends AgentCallNeeds {
   state: DesiredState
   reconciler: Pick<Reconciler, 'planNodes'>
-  copies: Pick<ClusterUnusedData, 'listAll'>
+  unusedData: Pick<ClusterUnusedData, 'listAll'>
 }
 
 export interface ProjectUsage {
@@ -95,12 +95,12 @@ export class UsageMeter {
    * @param limitedAs returns the project whose disk limit covers a project, if any
    */
   async measureDisks(limitedAs: (project: string) => string | undefined): Promise<Map<string, DiskUsage>> {
-    const { state, copies } = this.#needs
+    const { state, unusedData } = this.#needs
     const ownerOf = ({ project, directory }: { project?: string | undefined; directory: string }) => {
       const own = project ?? (state.plan(directory) ? undefined : state.formerProjectOf(directory))
       return own === undefined ? undefined : limitedAs(own)
     }
-    const { directories } = await copies.listAll((row) => ownerOf(row) !== undefined)
+    const { directories } = await unusedData.listAll((row) => ownerOf(row) !== undefined)
     const sizes = new Map<string, DiskUsage>()
     for (const [project, rows] of Map.groupBy(directories, ownerOf)) {
       if (project === undefined) continue

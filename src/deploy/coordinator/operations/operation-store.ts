@@ -8,7 +8,7 @@ import { fromStoredRequest, toStoredRequest } from './stored-rights.ts'
 import type { DeployRequest } from '../../contract/deployment.ts'
 
 const PREFIX = 'deploy/operation/'
-/** These kinds have their own prefixes. 3.20 updates an operation only there, so a copy under another key would become stale. */
+/** These kinds have their own prefixes. 3.20 updates an operation only there, so a duplicate under another key would become stale. */
 const OWN_PREFIXES: Partial<Record<OperationKind, string>> = {
   'cluster-upgrade': 'deploy/operation-v2/',
   backup: 'deploy/operation-v2/',

@@ -35,7 +35,7 @@ interface AcceptedChange {
 }
 
 /** How many bundles a standby is asked to copy at once. */
-const COPIES_MAX = 4
+const TRANSFERS_MAX = 4
 
 const OPERATION_KINDS: Readonly<Record<RevisionKind, OperationKind>> = {
   deploy: 'deploy',
@@ -97,7 +97,7 @@ async function replicateBundles({ artifacts }: ChangeNeeds, { rollouts, parts }:
   // A bundle that has yet to be built is copied by its build.
   const digests = new Set([...inputs, ...deployed.filter((digest) => artifacts.get(digest))])
 
-  const slots = new Semaphore(COPIES_MAX)
+  const slots = new Semaphore(TRANSFERS_MAX)
   await Promise.all([...digests].map((digest) => slots.run(async () => artifacts.replicate?.(digest))))
 }
 

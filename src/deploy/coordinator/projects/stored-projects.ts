@@ -50,7 +50,7 @@ import type { SiteVisits } from '../pages/site-visits.ts'
 import { repeatableBuild } from './rebuild-request.ts'
 import { updateRequest } from './update-request.ts'
 
-export interface StoredProjectsNeeds extends ChangeNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan' | 'copies'> {
+export interface StoredProjectsNeeds extends ChangeNeeds, Pick<StoredOrchestratorNeeds, 'reviewPlan' | 'unusedData'> {
   log: Logger
   partialChanges: PartialChanges
   limits: ProjectLimits
@@ -224,7 +224,7 @@ export class StoredProjects implements Projects {
   }
 
   async plan(request: ProjectRequest): Promise<ProjectPlan> {
-    await this.#needs.copies.refreshWritten(servicesOf(request.project, this.#needs.state.plans()))
+    await this.#needs.unusedData.refreshWritten(servicesOf(request.project, this.#needs.state.plans()))
     const { plan, plans } = await planProject(this.#needs, withDatabaseSecrets(this.#needs, request))
     return { ...plan, services: await this.#needs.reviewPlan(plan.services, plans) }
   }

@@ -24,8 +24,8 @@ import {
   variableSetOf,
 } from './stored-variables.ts'
 
-/** An operation and a revision each hold a copy for every service, within one value of the store. */
-const COPIES_BYTES_MAX = 384 * 1_024
+/** An operation and a revision each hold a duplicate for every service, within one value of the store. */
+const TOTAL_BYTES_MAX = 384 * 1_024
 
 /** Checks a change of a project's variables, and begins it unless it is a dry run. Call it in the project's turn. */
 export async function changeVariables(
@@ -82,7 +82,7 @@ export function variablesRequest(needs: ProjectNeeds, change: Omit<ProjectReques
 
   const { deployments } = currentState(needs, project)
   const bytes = Buffer.byteLength(JSON.stringify(variableSetOf(needs, project, { own: variables })))
-  if (bytes * deployments.length > COPIES_BYTES_MAX) {
+  if (bytes * deployments.length > TOTAL_BYTES_MAX) {
     const message = `The variables are too large for ${deployments.length} services. Make large values secret. Nothing was changed`
     throw new DeployError('P2P_DEPLOY_INVALID', message, { project })
   }

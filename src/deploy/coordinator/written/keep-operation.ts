@@ -69,7 +69,7 @@ type KeepNeeds = ResultNeeds & {
   records: ProjectStore
   partialChanges: PartialChanges
   artifacts: Pick<ArtifactStore, 'get'>
-  copies: Pick<ClusterUnusedData, 'inspectWrittenOn' | 'listWrittenOn' | 'fillVolumeOn' | 'markWrittenOn'>
+  unusedData: Pick<ClusterUnusedData, 'inspectWrittenOn' | 'listWrittenOn' | 'fillVolumeOn' | 'markWrittenOn'>
 }
 
 interface FoundData extends Merge {
@@ -145,13 +145,13 @@ export class KeepOperations implements DataKeeping {
   /** Asks the node, because its report may be a minute old. */
   async #inspect(service: string, nodeId: NodeId): Promise<NodeRoom & { nodeId: NodeId; sets: OutsideData[] }> {
     const stored = this.#storedPaths(deploymentOf(knownPlan(this.#needs.state, service)))
-    const { sets, ...room } = await this.#needs.copies.inspectWrittenOn(nodeId, service)
+    const { sets, ...room } = await this.#needs.unusedData.inspectWrittenOn(nodeId, service)
     return { ...room, nodeId, sets: sets.map((set) => outsideDataOf({ ...set, service }, nodeId, stored)) }
   }
 
   #merge(chosen: OutsideData, others: readonly OutsideData[]): Promise<Merge> {
     return mergeSets(chosen, others, ({ nodeId, service, key }) =>
-      this.#needs.copies.listWrittenOn(nodeId, { service, key, reader: chosen.nodeId }),
+      this.#needs.unusedData.listWrittenOn(nodeId, { service, key, reader: chosen.nodeId }),
     )
   }
 
@@ -216,7 +216,7 @@ export class KeepOperations implements DataKeeping {
   }
 
   async #run(step: Step<'keep-data'>, context: StepContext<'keep-data'>): Promise<StepResult> {
-    const { state, copies, orchestrator } = this.#needs
+    const { state, unusedData, orchestrator } = this.#needs
     const { service, nodeId, key, isUndo = false } = step
     const { id, by } = context.operation()
     const store = async (request: DeployRequest): Promise<void> => {
@@ -230,12 +230,14 @@ export class KeepOperations implements DataKeeping {
     const others = merged.slice(1)
     const sources = others.length > 0 && { others: others.map((each) => ({ nodeId: each.nodeId, key: each.key })) }
     for (const volume of step.volumes)
-      await context.complete(copies.fillVolumeOn(nodeId, { service, key, operation: id, volume, isUndo, ...sources }))
+      await context.complete(
+        unusedData.fillVolumeOn(nodeId, { service, key, operation: id, volume, isUndo, ...sources }),
+      )
     if (!isUndo) await store(step.change)
 
     // An unmarked set only causes a needless warning.
     for (const other of others.filter((each) => fitsVolumes(each, step.volumes)))
-      await copies.markWrittenOn(other.nodeId, service, other.key).catch(() => {})
+      await unusedData.markWrittenOn(other.nodeId, service, other.key).catch(() => {})
     return { state: 'succeeded', notes }
   }
 
@@ -312,12 +314,17 @@ function requireRefillable({ service, volumes = {} }: Deployment, volume: string
 }
 
 function undoSteps(operation: StoredOperation): PlannedStep[] {
-  const { state, message: _message, needs: _needs, ...copy } = stepsOf(operation, 'keep-data')[0] as Step<'keep-data'>
-  const { service } = copy
+  const {
+    state,
+    message: _message,
+    needs: _needs,
+    ...keepStep
+  } = stepsOf(operation, 'keep-data')[0] as Step<'keep-data'>
+  const { service } = keepStep
 
   const steps: PlannedStep[] = []
   if (state !== 'skipped')
-    steps.push({ action: 'stop', title: `Stop ${service}`, service }, { ...copy, title: 'Put the volumes back' })
+    steps.push({ action: 'stop', title: `Stop ${service}`, service }, { ...keepStep, title: 'Put the volumes back' })
   if (stepsOf(operation, 'start').length > 0) steps.push({ action: 'start', title: `Start ${service} again`, service })
   return steps.map((step, index) => ({ ...step, after: [operation.steps.length + index - 1] }))
 }

@@ -43,7 +43,7 @@ interface Recording extends Pick<RetainedAsset, 'headers' | 'generation'> {
 }
 
 /**
- * One request for a file with a hash in its name. The service is always asked first. Its response is copied, and a copy
+ * One request for a file with a hash in its name. The service is always asked first. Its response is retained, and a retained file
  * is sent only if another generation of the service lacks the file. Whoever creates this must call {@link close}.
  */
 export class AssetRequest {
@@ -55,7 +55,7 @@ export class AssetRequest {
   readonly #query: string
   #recording: Recording | undefined
   #reservedBytes = 0
-  #fallback: { copy: RetainedAsset; createDecoder?: () => Transform } | undefined
+  #fallback: { retained: RetainedAsset; createDecoder?: () => Transform } | undefined
 
   constructor(store: RetainedAssets, visit: Visit) {
     const { url = '', headers } = visit.request
@@ -97,23 +97,23 @@ export class AssetRequest {
     this.#store.set(this.#site, this.#key, { query: this.#query, headers, generation, body })
   }
 
-  /** Responds in the place of an instance that lacks the file. @returns false if there is no copy */
-  async sendCopy(): Promise<boolean> {
+  /** Responds in the place of an instance that lacks the file. @returns false if there is no retained file */
+  async sendRetained(): Promise<boolean> {
     if (!this.#fallback) return false
-    const { copy, createDecoder } = this.#fallback
+    const { retained, createDecoder } = this.#fallback
     const { host, request, response } = this.#visit
 
-    const headers: ResponseHeaders = new Map(Object.entries(copy.headers))
+    const headers: ResponseHeaders = new Map(Object.entries(retained.headers))
     headers.set('vary', 'Accept-Encoding, Origin')
     if (createDecoder) headers.delete('content-encoding')
-    else headers.set('content-length', String(bodyOf(copy).length))
+    else headers.set('content-length', String(bodyOf(retained).length))
     applyHostHeaders(headers, host)
     setHeaders(response, 200, headers)
 
     const output = response as ServerResponse
     if (request.method === 'HEAD') output.end()
-    else if (createDecoder) await pipeline(slicesOf(copy), createDecoder(), output)
-    else await pipeline(slicesOf(copy), output)
+    else if (createDecoder) await pipeline(slicesOf(retained), createDecoder(), output)
+    else await pipeline(slicesOf(retained), output)
     return true
   }
 
@@ -124,40 +124,40 @@ export class AssetRequest {
   }
 
   #onMissing(site: AssetSite, generation: string): void {
-    const copy = this.#store.get(site, this.#key)
-    if (!copy || (copy.query !== '' && copy.query !== this.#query)) return
+    const retained = this.#store.get(site, this.#key)
+    if (!retained || (retained.query !== '' && retained.query !== this.#query)) return
 
     // No deploy has taken the file away, so the service has deleted it, or hides it from this visitor.
-    if (copy.generation === generation) {
+    if (retained.generation === generation) {
       this.#store.delete(site, this.#key)
       return
     }
 
-    this.#store.markMissing(copy)
-    const encoding = copy.headers['content-encoding']
+    this.#store.markMissing(retained)
+    const encoding = retained.headers['content-encoding']
     const accepted = this.#visit.request.headers['accept-encoding'] ?? ''
     if (encoding === undefined || encodingWeight(accepted, encoding) > 0) {
-      this.#fallback = { copy }
+      this.#fallback = { retained }
       return
     }
 
     const createDecoder = DECODERS.get(encoding)
-    if (createDecoder && this.#reserve(DECODER_BYTES)) this.#fallback = { copy, createDecoder }
+    if (createDecoder && this.#reserve(DECODER_BYTES)) this.#fallback = { retained, createDecoder }
   }
 
   #onResponse(site: AssetSite, generation: string, status: number, headers: IncomingHttpHeaders): void {
-    const copy = this.#store.get(site, this.#key)
-    const isSameUrl = copy?.query === this.#query
+    const retained = this.#store.get(site, this.#key)
+    const isSameUrl = retained?.query === this.#query
     if (isSameUrl && WITHDRAWN.includes(status)) this.#store.delete(site, this.#key)
 
-    const isUnchanged = status === 304 || (status === 200 && copy?.generation === generation)
+    const isUnchanged = status === 304 || (status === 200 && retained?.generation === generation)
     if (isSameUrl && isUnchanged) {
       this.#store.confirm(site, this.#key, generation)
       return
     }
 
-    // A path has one copy, so that invented queries can neither fill the store nor replace the plain file.
-    if (copy?.query === '' && !isSameUrl) return
+    // A path has one retained file, so that invented queries can neither fill the store nor replace the plain file.
+    if (retained?.query === '' && !isSameUrl) return
     if (status !== 200 || this.#visit.request.method !== 'GET') return
     if (Number(headers['content-length']) > FILE_BYTES_MAX || !isShareable(this.#visit.headers, headers)) return
     this.#recording = { headers: fileHeaders(headers), generation, chunks: [] }
@@ -180,11 +180,11 @@ export class AssetRequest {
   }
 }
 
-/** Yields copies of the content, so that nothing refers to it while a client is slow. */
-function* slicesOf(copy: RetainedAsset): Generator<Buffer> {
-  const { length } = bodyOf(copy)
+/** Yields cloned slices of the content, so that nothing refers to it while a client is slow. */
+function* slicesOf(retained: RetainedAsset): Generator<Buffer> {
+  const { length } = bodyOf(retained)
   for (let offset = 0; offset < length; offset += SLICE_BYTES)
-    yield Buffer.copyBytesFrom(bodyOf(copy), offset, SLICE_BYTES)
+    yield Buffer.copyBytesFrom(bodyOf(retained), offset, SLICE_BYTES)
 }
 
 function bodyOf({ body }: RetainedAsset): Buffer {

@@ -13,7 +13,7 @@ const WORKING_BYTES_MAX = 32 * 1024 * 1024
 const OVERHEAD_BYTES = 4 * 1024
 /** One new file may evict from this many sites, so that storing it never blocks other requests. */
 const EVICTED_SITES_MAX = 4
-/** How long a copy lasts after the service last served the file, and after the file was first found missing. */
+/** How long a retained file lasts after the service last served the file, and after the file was first found missing. */
 const LIFETIME_MS = { served: 7 * DAY_MS, missing: DAY_MS }
 
 export interface RetainedAsset {
@@ -28,7 +28,7 @@ export interface RetainedAsset {
   expiresMs: number
 }
 
-/** The copies of one host. */
+/** The retained files of one host. */
 export interface AssetSite {
   readonly project: string
   readonly service: string
@@ -38,7 +38,7 @@ export interface AssetSite {
   isRemoved: boolean
 }
 
-/** Holds copies of the hashed files that have passed through this gateway, for tabs that stay open across a deploy. */
+/** Holds the hashed files that have passed through this gateway, for tabs that stay open across a deploy. */
 export class RetainedAssets {
   readonly #clock: Clock
   readonly #storedBytesMax: number
@@ -53,7 +53,7 @@ export class RetainedAssets {
     this.#storedBytesMax = storedBytesMax
   }
 
-  /** A host loses its copies when it is removed, passes to another service, or gets other access rules. */
+  /** A host loses its retained files when it is removed, passes to another service, or gets other access rules. */
   applyHosts(hosts: readonly Host[]): void {
     const table = new HostTable(hosts)
     const earlier = this.#sites

@@ -58,10 +58,10 @@ export class SetupCredentials {
     return [this.#keyFile(cluster), this.#passwordFile(cluster)].filter((file) => existsSync(file))
   }
 
-  /** No backup opens without this key once the machines are lost, so it goes to a file unless the user proves that they have a copy. */
+  /** No backup opens without this key once the machines are lost, so it goes to a file unless the user proves that they have saved it. */
   async deliverRecoveryKey(cluster: Cluster, key: string): Promise<void> {
     const file = this.#keyFile(cluster)
-    const isKept = this.#show('Recovery key', key, file) && this.#mayAsk && (await this.#confirmCopy(key))
+    const isKept = this.#show('Recovery key', key, file) && this.#mayAsk && (await this.#confirmSaved(key))
     if (!isKept) this.#save('Recovery key', key, file)
   }
 
@@ -121,13 +121,13 @@ export class SetupCredentials {
     return join(dirname(profileFiles(this.#cli, this.#request.profile).login), `${name.replace(/[^\w.@-]/g, '_')}.txt`)
   }
 
-  async #confirmCopy(key: string): Promise<boolean> {
+  async #confirmSaved(key: string): Promise<boolean> {
     const { stderr } = this.#cli
     stderr.write('If the servers are lost, only this key opens their backups. Store it in your password manager.\n')
     for (;;) {
-      const copy = (await askSecret(this.#cli, 'Paste your copy, or press Enter to write the key to a file')).trim()
-      if (copy === '') return false
-      if (copy.toUpperCase() === key.toUpperCase()) return true
+      const pasted = (await askSecret(this.#cli, 'Paste your copy, or press Enter to write the key to a file')).trim()
+      if (pasted === '') return false
+      if (pasted.toUpperCase() === key.toUpperCase()) return true
       stderr.write('That is not the recovery key above.\n')
     }
   }

@@ -39,7 +39,7 @@ export interface StoredPreviewsNeeds extends ProjectErasureNeeds {
   runner: OperationRunner
   restores: Pick<Restores, 'restore' | 'restorePoints'>
   changes: Pick<ServiceChanges, 'deploy'>
-  copies: StoredRehearsalsNeeds['copies']
+  unusedData: StoredRehearsalsNeeds['unusedData']
 }
 
 /** Who deploys a preview, and for what. */

@@ -20,7 +20,7 @@ export interface StoredRehearsalsNeeds extends Pick<ProjectErasureNeeds, 'record
   store: PreviewStore
   state: Pick<DesiredState, 'plans'>
   projects: Pick<Projects, 'control'>
-  copies: Pick<ClusterUnusedData, 'inspectWrittenOn'>
+  unusedData: Pick<ClusterUnusedData, 'inspectWrittenOn'>
 }
 
 /** Does for `p2p try` what its caller may not be allowed to do to other previews, and notices when that command is gone. */
@@ -45,10 +45,10 @@ export class StoredRehearsals implements Rehearsals {
   }
 
   async examine(choice: RehearsalChoice): Promise<RehearsalData> {
-    const { state, copies } = this.#needs
+    const { state, unusedData } = this.#needs
     const plans = plansOf(this.#find(choice).runsAs, state.plans())
     const inspections = plans.flatMap(({ service, nodes }) =>
-      nodes.map(({ nodeId }) => copies.inspectWrittenOn(nodeId, service)),
+      nodes.map(({ nodeId }) => unusedData.inspectWrittenOn(nodeId, service)),
     )
 
     const sets = (await Promise.all(inspections)).flatMap((inspection) => inspection.sets)

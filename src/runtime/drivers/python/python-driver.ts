@@ -200,8 +200,8 @@ function memoryPipe(other: () => ChildChannel, gone: string): BytePipe {
   const later = (deliver: () => void): void => void Promise.resolve().then(() => callContext.exit(deliver))
   return {
     write(bytes, done) {
-      const copy = Buffer.from(bytes)
-      later(() => other().receive(copy))
+      const clone = Buffer.from(bytes)
+      later(() => other().receive(clone))
       done()
     },
     close: () => later(() => other().ended(gone)),

@@ -21,7 +21,7 @@ import { enclosingFolders } from './recognise.ts'
 const BLOCK_BYTES = 4_096
 
 export interface CopyRequest {
-  /** An empty directory below one that is private to the node. Its owner gets the copies. */
+  /** An empty directory below one that is private to the node. Its owner gets the duplicates. */
   directory: string
   bytesMax: number
   entriesMax: number
@@ -36,8 +36,8 @@ export interface CopyRequest {
   others?: { directory: string }
 }
 
-/** Copies files as the instance saw them. Anyone may write to the copies, because a container's user is unknown. */
-export class DataCopy {
+/** Copies files as the instance saw them. Anyone may write to the duplicates, because a container's user is unknown. */
+export class DataCopier {
   sizeBytes = 0
   /** The files that `addFolder` has left for {@link CopyRequest.shipped}. */
   readonly shipped: LayerEntry[] = []

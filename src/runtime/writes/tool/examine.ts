@@ -3,7 +3,7 @@ import { existsSync, readlinkSync, readSync } from 'node:fs'
 import { posix } from 'node:path'
 import { systemCode } from '../../../base/system/system-errors.ts'
 import type { DataFindings, OtherFiles } from '../../contract/written-data.ts'
-import { type CopyRequest, DataCopy } from './copy-data.ts'
+import { type CopyRequest, DataCopier } from './copy-data.ts'
 import { type FoundItem, findData, type OnOmission } from './find-data.ts'
 import { bytePathOf, bytesOf, Layer, type LayerEntry, LayerStack } from './layers.ts'
 import { listPages } from './list-files.ts'
@@ -22,11 +22,11 @@ export interface Layers {
   temporary?: string | undefined
 }
 
-/** A container's private copy of a file that is mounted into it. */
+/** A container's private duplicate of a file that is mounted into it. */
 export interface MountedFile {
   /** The path in the container. */
   target: string
-  /** The path of the copy on the node. */
+  /** The path of the duplicate on the node. */
   copy: string
   /** The SHA-256 hash of the deployed file, in hexadecimal. */
   digest: string
@@ -94,15 +94,15 @@ export function examine(request: ToolRequest): ToolFindings {
   }
 }
 
-/** Returns the copies that differ from the deployed files, by their paths in the layer. */
+/** Returns the duplicates that differ from the deployed files, by their paths in the layer. */
 function changedFiles(mounted: readonly MountedFile[], omit: OnOmission): Map<string, string> {
   const changed = new Map<string, string>()
-  for (const { target, copy, digest } of mounted) {
+  for (const { target, copy: file, digest } of mounted) {
     const path = bytePathOf(posix.resolve('/', target).slice(1))
     const hash = createHash('sha256')
     try {
-      const exists = hashFile(hash, new Layer(posix.dirname(copy)), posix.basename(copy))
-      if (exists && hash.digest('hex') !== digest) changed.set(path, bytePathOf(copy))
+      const exists = hashFile(hash, new Layer(posix.dirname(file)), posix.basename(file))
+      if (exists && hash.digest('hex') !== digest) changed.set(path, bytePathOf(file))
     } catch (error) {
       omit(path, `unreadable: ${systemCode(error)}`)
     }
@@ -123,19 +123,22 @@ function copyFiles(
   { items, others }: { items: readonly FoundItem[]; others: readonly string[] },
   { omit, shown }: { omit: OnOmission; shown: (path: string) => string },
 ): Pick<DataFindings, 'sizeBytes' | 'shippedBytes' | 'lacksShipped' | 'digest' | 'others'> {
-  const copy = new DataCopy(overlay, request, omit)
-  for (const file of items.flatMap(({ files }) => files)) copy.addFile(file)
-  for (const { folder } of items) if (folder !== undefined) copy.addFolder(folder)
+  const copier = new DataCopier(overlay, request, omit)
+  for (const file of items.flatMap(({ files }) => files)) copier.addFile(file)
+  for (const { folder } of items) if (folder !== undefined) copier.addFolder(folder)
 
-  const { sizeBytes, shipped } = copy
-  if (!request.others) return { sizeBytes, ...copyShipped(overlay, request, shipped, copy.leftBytes) }
+  const { sizeBytes, shipped } = copier
+  if (!request.others) return { sizeBytes, ...copyShipped(overlay, request, shipped, copier.leftBytes) }
 
-  const ofItems = { sizeBytes, ...(items.length > 0 && { digest: digestOf(new Layer(request.directory), copy.paths) }) }
+  const ofItems = {
+    sizeBytes,
+    ...(items.length > 0 && { digest: digestOf(new Layer(request.directory), copier.paths) }),
+  }
   const changed = others.filter((path) => !overlay.isUnchanged(path)).sort()
-  if (changed.length === 0) return { ...ofItems, ...copyShipped(overlay, request, shipped, copy.leftBytes) }
+  if (changed.length === 0) return { ...ofItems, ...copyShipped(overlay, request, shipped, copier.leftBytes) }
 
   const { directory } = request.others
-  const rest = new DataCopy(overlay, { ...request, directory, bytesMax: copy.leftBytes }, omit)
+  const rest = new DataCopier(overlay, { ...request, directory, bytesMax: copier.leftBytes }, omit)
   for (const path of changed) rest.addFile(path)
 
   const copied: OtherFiles = {
@@ -162,7 +165,7 @@ function copyShipped(
 
   const failures: string[] = []
   const { directory } = request.shipped
-  const rest = new DataCopy(overlay, { ...request, directory, bytesMax: leftBytes }, (path) => failures.push(path))
+  const rest = new DataCopier(overlay, { ...request, directory, bytesMax: leftBytes }, (path) => failures.push(path))
   for (const entry of shipped) rest.add(entry)
   return { shippedBytes: rest.sizeBytes, ...(failures.length > 0 && { lacksShipped: true }) }
 }

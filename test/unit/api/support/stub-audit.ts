@@ -11,7 +11,7 @@ export class StubAudit implements AuditTrail, AuditReader {
   /** Records in order, such as `intent POST /api/tokens person:ada`. */
   readonly written: string[] = []
   readonly acts: AuditAction[] = []
-  readonly copies = { add: async () => {}, names: async () => [], query: async () => [] }
+  readonly mirrors = { add: async () => {}, names: async () => [], query: async () => [] }
   failure: Error | undefined
 
   async begin(act: AuditAction) {

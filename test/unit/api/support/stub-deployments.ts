@@ -112,9 +112,9 @@ const COPY = {
 /** An orchestrator with one service, shop. It records the calls it receives. */
 export class StubDeployments implements Orchestrator {
   readonly done: unknown[] = []
-  readonly copies: Orchestrator['copies'] = {
+  readonly unusedData: Orchestrator['unusedData'] = {
     list: async () => ({ copies: [COPY], silent_nodes: [{ node_id: 'worker-2', reason: 'Node worker-2 is offline' }] }),
-    listFor: (name) => this.copies.list(name),
+    listFor: (name) => this.unusedData.list(name),
     listAll: async () => ({
       directories: ['shop', 'wiki'].map((directory) => ({
         directory,

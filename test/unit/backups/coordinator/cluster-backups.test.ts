@@ -96,7 +96,7 @@ function leader({ project = undefined as string | undefined, hasData = true } = 
     state: { plans: () => [plan] },
     artifacts: { get: () => undefined },
     reconciler: {
-      advice: { bestCopy() {}, remedy() {} },
+      advice: { bestSourceText() {}, remedy() {} },
       lend: () => () => {},
       inTurn: async () => {},
       isCurrent: () => true,

@@ -90,8 +90,9 @@ for (const fate of ['deleted', 'lost with its node'])
     writeFileSync(join(cluster.dataOf(nodeId, NAME), 'photo'), 'one')
     await shop.ended((await shop.leader.projects.remove('shop', 'ada')).id)
 
-    const { copies } = cluster.orchestrator
-    if (fate === 'deleted') for (const { id } of (await copies.list(NAME)).copies) await copies.delete(NAME, id, 'ada')
+    const { unusedData } = cluster.orchestrator
+    if (fate === 'deleted')
+      for (const { id } of (await unusedData.list(NAME)).copies) await unusedData.delete(NAME, id, 'ada')
     else await cluster.killWorker(nodeId)
     await wait(1)
 

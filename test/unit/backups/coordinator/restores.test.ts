@@ -125,7 +125,7 @@ async function start() {
         Object.keys(cluster.running(name)).map((nodeId) => `${nodeId} ${filesOf(nodeId, name).join()}`),
       ),
     copies: async () =>
-      (await cluster.orchestrator.copies.list()).copies.map(
+      (await cluster.orchestrator.unusedData.list()).copies.map(
         ({ service, path }) => `${service} ${readdirSync(path).join()}`,
       ),
     [Symbol.asyncDispose]: () => cluster.stop(),

@@ -163,7 +163,7 @@ for (const isAttached of [false, true]) {
     prepare(world)
     const { data, fill, load, save, read } = world
     const kept = async () => {
-      const copies = (await data.copies('db')).filter(({ kind }) => kind === 'replaced')
+      const copies = (await data.listUnused('db')).filter(({ kind }) => kind === 'replaced')
       return new Map(copies.map((copy) => [fs.readFileSync(join(copy.path, 'b'), 'utf8'), copy]))
     }
     await load('db', await save('source'))
@@ -202,7 +202,7 @@ for (const isAttached of [false, true]) {
       hasCrashed = left < 0
       left = Number.POSITIVE_INFINITY
       await world.data.recoverImport('db')
-      const found = (await world.data.copies('db')).map(({ path }) => fs.readFileSync(join(path, 'b'), 'utf8'))
+      const found = (await world.data.listUnused('db')).map(({ path }) => fs.readFileSync(join(path, 'b'), 'utf8'))
       assert.deepEqual(found.filter((version) => version !== 'newer').sort(), ['new', 'old'], `step ${steps}`)
     }
   })

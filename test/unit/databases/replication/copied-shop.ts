@@ -89,8 +89,8 @@ export class CopiedShop extends Shop {
       Object.assign(request.services[0]?.request ?? assert.fail(), { force: true })
       await this.send(request)
     }
-    const { copies } = await this.cluster.awaited(this.leader.orchestrator.copies.list(DB))
-    await this.cluster.awaited(this.leader.orchestrator.copies.restore(DB, copies[0]?.id ?? '', 'ada'))
+    const { copies } = await this.cluster.awaited(this.leader.orchestrator.unusedData.list(DB))
+    await this.cluster.awaited(this.leader.orchestrator.unusedData.restore(DB, copies[0]?.id ?? '', 'ada'))
   }
 
   /** Sends an archive of these files to a node, as the CLI does. @returns the exit code, unless the node is lost */

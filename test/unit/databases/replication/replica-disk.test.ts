@@ -18,7 +18,7 @@ import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 async function diskWithOldData(t: TestContext, roomFor: number) {
   const directory = join(temporaryDirectory(t, 'p2p-replica-'), 'db', 'data')
   const real = createServiceData({ files: systemFiles }, { directoryOf: () => directory })
-  const keys = async () => (await real.copies('db')).map(({ key }) => key).sort()
+  const keys = async () => (await real.listUnused('db')).map(({ key }) => key).sort()
   const freeBytes = async () => (roomFor - (await keys()).length) * cloneBytes(1_000)
   const clock = new ManualClock()
   const replication = beginReplication('a', false, 0)

@@ -79,7 +79,7 @@ test('a plan names the data that it would reset, even if no node has reported it
 
   await cluster.killWorker('w1')
   await cluster.pass(60_000)
-  const [silent] = (await cluster.orchestrator.copies.list()).silent_nodes
+  const [silent] = (await cluster.orchestrator.unusedData.list()).silent_nodes
   assert.match(silent?.reason ?? '', /offline\. It last had the only copy of files that shop-web wrote/)
 })
 
@@ -119,7 +119,7 @@ test('the unused data of a volume is listed for its service and for its project'
   writeFileSync(join(replaced, 'photo'), 'one')
 
   const listed = async (name: string): Promise<string> =>
-    (await cluster.orchestrator.copies.listFor(name)).copies.map(({ service }) => service).join()
+    (await cluster.orchestrator.unusedData.listFor(name)).copies.map(({ service }) => service).join()
   for (const name of ['shop', 'shop-web', 'shop_volumes']) assert.equal(await listed(name), 'shop_volumes')
   assert.equal(await listed('shop-worker'), '')
 })

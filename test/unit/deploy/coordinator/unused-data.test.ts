@@ -37,7 +37,7 @@ async function start() {
       await cluster.pass(2_000)
     }
   }
-  const copies = async () => (await orchestrator.copies.list()).copies
+  const copies = async () => (await orchestrator.unusedData.list()).copies
   return {
     cluster,
     orchestrator,
@@ -46,7 +46,7 @@ async function start() {
     copies,
     /** Lets time pass until a restore has ended, because it waits for the nodes. */
     async restore(id = ''): Promise<void> {
-      const restoring = orchestrator.copies.restore('db', id, ADA)
+      const restoring = orchestrator.unusedData.restore('db', id, ADA)
       const ended = restoring.then(
         () => true,
         () => true,
@@ -86,8 +86,8 @@ test('raises an alert for the data of a machine that returns, until one set is r
   await db.restore(real.id)
   await db.settle()
   assert.deepEqual([Object.keys(cluster.running('db')), await db.listed()], [['w1'], ['w2 left-behind new']])
-  await assert.rejects(orchestrator.copies.delete('db', real.id, ADA), /is the data that db is using/)
-  await orchestrator.copies.delete('db', (await db.copies())[0]?.id ?? '', ADA)
+  await assert.rejects(orchestrator.unusedData.delete('db', real.id, ADA), /is the data that db is using/)
+  await orchestrator.unusedData.delete('db', (await db.copies())[0]?.id ?? '', ADA)
   await db.settle()
   assert.deepEqual([db.alerts(), await db.listed(), readdirSync(cluster.dataOf('w1', 'db'))], [[], [], ['real']])
 })
@@ -101,7 +101,7 @@ for (const fate of ['has stopped it', 'is lost']) {
     const host = cluster.host('w2')
     const remove = host.remove.bind(host)
     host.remove = (name) => promise.then(() => remove(name))
-    const restoring = orchestrator.copies.restore('db', (await db.copies())[0]?.id ?? '', ADA)
+    const restoring = orchestrator.unusedData.restore('db', (await db.copies())[0]?.id ?? '', ADA)
     await db.settle()
     assert.deepEqual(Object.keys(cluster.running('db')), ['w2'])
     assert.equal(orchestrator.get('db').hold?.reason, 'its data is being replaced')
@@ -136,7 +136,7 @@ test('replaces more data with less only when told to, says so, and can restore i
   assert.match(String(warnings), /w1 already has 4 B.*set aside/)
   await db.settle()
   assert.deepEqual([db.alerts(), await db.listed()], [[], ['w1 replaced real']])
-  await orchestrator.copies.restore('db', (await db.copies())[0]?.id ?? '', ADA)
+  await orchestrator.unusedData.restore('db', (await db.copies())[0]?.id ?? '', ADA)
   assert.deepEqual([readdirSync(cluster.dataOf('w1', 'db')), await db.listed()], [['real'], ['w1 replaced new']])
 })
 
@@ -146,12 +146,12 @@ test('protects the data of a stopped service, and lists that of a removed one', 
   const [own] = await createServiceData(
     { files: systemFiles },
     { directoryOf: () => cluster.dataOf('w1', 'db') },
-  ).copies('db')
+  ).listUnused('db')
   const id = `w1-${own?.key}`
   await orchestrator.stop('db', ADA)
   await db.settle()
   assert.deepEqual([db.alerts(), await db.listed()], [[], []])
-  await assert.rejects(orchestrator.copies.delete('db', id, ADA), /is the data that db is using/)
+  await assert.rejects(orchestrator.unusedData.delete('db', id, ADA), /is the data that db is using/)
   const params = { service_name: 'db', id, is_pinned: false }
   const admin = { kind: 'person', name: 'ada', role: 'admin' } as const
   await assert.rejects(callMethod(cluster.agent('w1').service, 'delete_copy', params, admin), {
@@ -171,7 +171,7 @@ test('lists what an earlier release set aside, and names the nodes that do not a
     if (to === 'w3' && method.endsWith('/list_copies')) throw new RpcError('P2P_RPC_DEADLINE_EXCEEDED', 'timed out')
   }
   assert.deepEqual((await db.listed()).sort(), ['w1 replaced data-replaced', 'w1 unfinished-move data-moving-5'])
-  const { silent_nodes: silent } = await db.orchestrator.copies.list('db')
+  const { silent_nodes: silent } = await db.orchestrator.unusedData.list('db')
   assert.match(JSON.stringify(silent), /w2 is offline.*w3.*timed out/)
 })
 
@@ -223,7 +223,7 @@ test('keeps and lists all data that was not deleted, after any moves, imports, r
       const copy = copies[pick % copies.length]
       if (!copy) return undefined
       const names = readdirSync(copy.path)
-      await (action === 'restore' ? db.restore(copy.id) : orchestrator.copies.delete('db', copy.id, ADA))
+      await (action === 'restore' ? db.restore(copy.id) : orchestrator.unusedData.delete('db', copy.id, ADA))
       return action === 'delete' && names.map((name) => expected.delete(name))
     }
     for (const [i, each] of steps.entries()) {

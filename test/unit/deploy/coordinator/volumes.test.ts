@@ -159,7 +159,7 @@ test('moves a group together, with a volume whose first service is gone', async 
   )
   await world.settle()
   assert.deepEqual(world.nodesOf('web', 'redis'), [to])
-  assert.deepEqual((await orchestrator.copies.list()).copies, [])
+  assert.deepEqual((await orchestrator.unusedData.list()).copies, [])
 })
 
 test('puts the whole group back if one member does not start on the target', async () => {
@@ -189,7 +189,7 @@ test('lists used, private and unused data, and has no size for an offline node',
   mkdirSync(cluster.dataOf('w3', 'notes'), { recursive: true })
   writeFileSync(join(cluster.dataOf('w3', 'notes'), 'note'), 'note')
   const listed = async () =>
-    (await cluster.orchestrator.copies.listAll()).directories.map((row) =>
+    (await cluster.orchestrator.unusedData.listAll()).directories.map((row) =>
       [row.project, row.directory, row.volumes, row.services, row.node_id, row.state, row.size_bytes].join('|'),
     )
   const rows = [
@@ -222,11 +222,11 @@ test('finds a volume again after its services were removed, until it is deleted'
   await cluster.killCoordinator()
   await cluster.startCoordinator()
   await world.deploy('site', { volumes: ['uploads'], isProgram: true })
-  assert.deepEqual([world.nodesOf('site'), (await cluster.orchestrator.copies.list()).copies], [['w3'], []])
+  assert.deepEqual([world.nodesOf('site'), (await cluster.orchestrator.unusedData.list()).copies], [['w3'], []])
   await world.remove('site')
-  const [copy] = (await cluster.orchestrator.copies.list()).copies
+  const [copy] = (await cluster.orchestrator.unusedData.list()).copies
   assert.deepEqual([copy?.service, copy?.node_id], ['shop_volumes', 'w3'])
-  await cluster.orchestrator.copies.delete('shop_volumes', copy?.id ?? '', ADA)
+  await cluster.orchestrator.unusedData.delete('shop_volumes', copy?.id ?? '', ADA)
   world.written.clear()
   await world.deploy('web', { volumes: ['uploads'], isProgram: true })
   assert.deepEqual(world.nodesOf('web'), ['w1'])

@@ -71,7 +71,7 @@ test("a standby stores the leader's events and audit records once, and not as lo
   leader.spool.sink(entry('a line', { fields: { copy: { event: event('forged') } } }))
   for (let i = 0; i < 2; i++) await standby.logs.add('a', await leader.batch())
   assert.deepEqual(await standby.titles(), ['shop deployed'])
-  const [record, ...others] = await standby.audit.copies.query('a', { act: 'secrets', limit: 10 })
+  const [record, ...others] = await standby.audit.mirrors.query('a', { act: 'secrets', limit: 10 })
   assert.deepEqual([record?.target, others], ['db', []])
   assert.deepEqual(
     (await standby.logs.query({}, { limit: 10, offset: 0 })).lines.map(({ message }) => message),
@@ -86,7 +86,7 @@ test('marked lines from a worker are ignored', async (t) => {
   sender.timeline.record(event('forged'))
   await sender.audit.begin({ act: 'forged', who: 'person:ada' })
   await standby.logs.add('w', await sender.batch())
-  assert.deepEqual([await standby.titles(), await standby.audit.copies.names()], [[], []])
+  assert.deepEqual([await standby.titles(), await standby.audit.mirrors.names()], [[], []])
 })
 
 test('a single coordinator copies nothing, and a later leader reports only what has changed since', async (t) => {

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { AuditCopies, AuditQuery, AuditRecord } from '../base/logging/audit.ts'
+import type { AuditMirrors, AuditQuery, AuditRecord } from '../base/logging/audit.ts'
 import { utf8 } from '../base/binary/bytes.ts'
 import { RpcError } from '../base/errors.ts'
 import type { Files } from '../base/files.ts'
@@ -14,16 +14,16 @@ interface Limits {
   filesMax: number
 }
 
-/** A copy is named after its node. If the node's log starts again, as after a reinstall, the next copy is `NODE~2`. */
+/** A mirror is named after its node. If the node's log starts again, as after a reinstall, the next mirror is `NODE~2`. */
 const NAME = /^([^~]+)(?:~(\d+))?$/
 
-/** The other coordinators' audit records, as JSON lines in one directory per copy. They have no MAC, because each node has its own key. */
-export class StoredAuditCopies implements AuditCopies {
+/** The other coordinators' audit records, as JSON lines in one directory per mirror. They have no MAC, because each node has its own key. */
+export class StoredAuditMirrors implements AuditMirrors {
   readonly #files: Files
   readonly #directory: string
   readonly #limits: Limits
   readonly #writes = new SerialQueue()
-  /** For each node, the number of its newest copy and the last record in that copy. */
+  /** For each node, the number of its newest mirror and the last record in that mirror. */
   readonly #ends = new Map<NodeId, { number: number; last: AuditRecord | undefined }>()
 
   constructor({ files, directory }: AuditDirectory, limits: Limits) {

@@ -6,7 +6,7 @@ import type { ServiceSpec } from '../service-spec.ts'
 import type { MountedFile } from '../writes/tool/examine.ts'
 
 interface CopyOptions {
-  /** The paths in the container that get a copy. */
+  /** The paths in the container that get a duplicate. */
   writable: readonly string[] | undefined
   /** The manifest's `user`. */
   user: string | undefined
@@ -17,8 +17,8 @@ export function writableByAnyone(mode: number, name: string): number {
   return mode | (name.endsWith('.cnf') ? 0o644 : 0o666)
 }
 
-/** The private copies of `container.writableMounts`. They are on disk, because a container could otherwise fill the memory that holds secrets. */
-export class MountCopies {
+/** The private duplicates of `container.writableMounts`. They are on disk, because a container could otherwise fill the memory that holds secrets. */
+export class WritableMounts {
   readonly #root: string
 
   constructor(stateDirectory: string) {
@@ -28,7 +28,7 @@ export class MountCopies {
   /**
    * Copies the files that a container may write.
    * @param binds in the engine's `source:target:options` form
-   * @returns the binds, with a copy as the source of each writable target
+   * @returns the binds, with a duplicate as the source of each writable target
    */
   async create(
     container: string,
@@ -42,20 +42,20 @@ export class MountCopies {
       const [source = '', target = ''] = bind.split(':')
       if (!writable.includes(target)) continue
 
-      // The container controls a copy's owner and mode, so the machine's other users must not reach it.
+      // The container controls a duplicate's owner and mode, so the machine's other users must not reach it.
       await mkdir(directory, { recursive: true, mode: 0o700 })
-      const copy = join(directory, String(index))
-      await copyFile(source, copy, constants.COPYFILE_FICLONE)
+      const duplicate = join(directory, String(index))
+      await copyFile(source, duplicate, constants.COPYFILE_FICLONE)
 
-      // Programs such as MySQL and cron ignore a file that everyone may write, so only another user's copy gets that mode.
-      const { mode } = await stat(copy)
-      await chmod(copy, isRoot ? mode | constants.S_IWUSR : writableByAnyone(mode, target))
-      result[index] = `${copy}:${target}:rw,z`
+      // Programs such as MySQL and cron ignore a file that everyone may write, so only another user's duplicate gets that mode.
+      const { mode } = await stat(duplicate)
+      await chmod(duplicate, isRoot ? mode | constants.S_IWUSR : writableByAnyone(mode, target))
+      result[index] = `${duplicate}:${target}:rw,z`
     }
     return result
   }
 
-  /** Lists the copies that {@link create} makes for a container, so that changes to them can be set aside. Never rejects. */
+  /** Lists the duplicates that {@link create} makes for a container, so that changes to them can be set aside. Never rejects. */
   async list(
     container: string,
     { manifest, folder }: Pick<ServiceSpec, 'manifest' | 'folder'>,
@@ -65,7 +65,7 @@ export class MountCopies {
     for (const [index, [target, source]] of Object.entries(mounts).entries()) {
       if (!writableMounts.includes(target)) continue
 
-      // Without a digest, the copy counts as changed.
+      // Without a digest, the duplicate counts as changed.
       const digest = await digestOf(join(folder, source)).catch(() => '')
       files.push({ target, copy: join(this.#root, container, String(index)), digest })
     }
@@ -77,7 +77,7 @@ export class MountCopies {
     await rm(join(this.#root, container), { recursive: true, force: true }).catch(() => {})
   }
 
-  /** Removes the copies that an earlier node process left behind, except those that are still needed. */
+  /** Removes the duplicates that an earlier node process left behind, except those that are still needed. */
   async sweep(isNeeded: (container: string) => boolean): Promise<void> {
     const containers = await readdir(this.#root).catch(() => [])
     for (const container of containers.filter((name) => !isNeeded(name))) await this.remove(container)

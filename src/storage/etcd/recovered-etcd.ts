@@ -9,15 +9,15 @@ import { hasData } from './member-directory.ts'
 import type { EtcdNeeds } from './needs.ts'
 import { findEtcd } from './program.ts'
 
-/** The copy opens no port and has no peer certificate, so it cannot disturb members that are still running. */
+/** The duplicate opens no port and has no peer certificate, so it cannot disturb members that are still running. */
 const ALONE = ['--force-new-cluster', '--listen-peer-urls=unix://peer:0']
 
 /**
- * Runs a one-member etcd cluster on a copy of a stopped member's data, for reading the state after the quorum is lost. The member may have
- * been behind the others. Its own data is not changed, and the copy is removed afterwards.
+ * Runs a one-member etcd cluster on a duplicate of a stopped member's data, for reading the state after the quorum is lost. The member may have
+ * been behind the others. Its own data is not changed, and the duplicate is removed afterwards.
  * @throws {StorageError} P2P_CLUSTER_REFUSED, P2P_CLUSTER_ETCD_UNAVAILABLE, P2P_STORAGE_FULL
  */
-export async function withRecoveredCopy<T>(
+export async function withRecoveredEtcd<T>(
   needs: EtcdNeeds,
   { directory, etcdPath }: EtcdMemberOptions,
   use: (client: EtcdClient) => Promise<T>,
@@ -29,15 +29,15 @@ export async function withRecoveredCopy<T>(
     )
   }
   const program = await findEtcd(etcdPath)
-  const copy = join(directory, 'copy')
-  const client = createEtcdClient(needs, { directory: copy })
+  const duplicate = join(directory, 'copy')
+  const client = createEtcdClient(needs, { directory: duplicate })
   try {
-    await files.removeTree(copy)
-    await files.makeDirectory(copy)
-    await cp(join(directory, 'data'), join(copy, 'data'), { recursive: true }).catch((error: unknown) => {
-      throw explainSystemError(error, copy)
+    await files.removeTree(duplicate)
+    await files.makeDirectory(duplicate)
+    await cp(join(directory, 'data'), join(duplicate, 'data'), { recursive: true }).catch((error: unknown) => {
+      throw explainSystemError(error, duplicate)
     })
-    const etcd = await startEtcd(needs, program, copy, ALONE)
+    const etcd = await startEtcd(needs, program, duplicate, ALONE)
     try {
       const gone = new AbortController()
       void etcd.exited.then((reason) =>
@@ -55,6 +55,6 @@ export async function withRecoveredCopy<T>(
       await etcd.stop()
     }
   } finally {
-    await files.removeTree(copy)
+    await files.removeTree(duplicate)
   }
 }

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { MountCopies } from '../../../../src/runtime/containers/mount-copies.ts'
+import { WritableMounts } from '../../../../src/runtime/containers/writable-mounts.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 test("the container's user can write to its copy, which the machine's other users cannot reach", async (t) => {
   const directory = temporaryDirectory(t, 'p2p-mounts-')
   const source = join(directory, 'source')
   writeFileSync(source, '', { mode: 0o400 })
-  const copies = new MountCopies(directory)
+  const copies = new WritableMounts(directory)
 
   for (const [user, target, mode] of [
     [undefined, '/crontab', 0o600],

@@ -46,7 +46,7 @@ export interface Files {
   syncDirectory(path: string): Promise<void>
   /**
    * Acquires the exclusive lock at `path`. The lock is released when its process exits.
-   * @returns a release function, or undefined if another process (or another caller in this process) holds the lock
+   * @returns a function that releases it, or undefined if another process (or another caller in this process) holds the lock
    */
   lock(path: string): Promise<(() => Promise<void>) | undefined>
 }

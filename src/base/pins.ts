@@ -3,10 +3,10 @@ import { PINNED_NODE } from './pinned-node.ts'
 /** An exact version of other people's software that P2P Core installs. */
 export interface Pin {
   version: string
-  /** Where its releases are listed. */
+  /** Where its versions are listed. */
   registry: 'npm' | 'crates' | 'go'
   package: string
-  /** The releases that could replace it, if not all. A comment says why. */
+  /** The versions that could replace it, if not all. A comment says why. */
   range?: string
   /** Its image, with the digest of the index that covers all platforms. */
   image?: string
@@ -32,6 +32,6 @@ export const PINS = {
     package: 'garage',
     image: 'dxflrs/garage:v2.5.0@sha256:677e5b758e4425a325b811c425c026bf35a4bf42f7ddbaa773de3f4fd779a5a5',
   },
-  // Later releases need Go 1.26, and would not build on nodes with an older one.
+  // Later versions need Go 1.26, and would not build on nodes with an older one.
   sqlc: { version: '1.30.0', registry: 'go', package: 'github.com/sqlc-dev/sqlc', range: '~1.30.0' },
 } as const satisfies Record<string, Pin>

@@ -13,7 +13,7 @@ const SQLITE_BUSY = 5
  * this one works across network namespaces and containers that share the volume, and another user cannot take it without write access to the
  * file.
  * Nothing else in the process may open this file, because closing any descriptor for it would release the lock (POSIX fcntl).
- * @returns an idempotent release function, or undefined if another process or another caller in this process holds the lock
+ * @returns an idempotent function that releases it, or undefined if another process or another caller in this process holds the lock
  * @throws a Node.js system error if the file cannot be created, or a node:sqlite error if it cannot be locked
  */
 export async function acquireFileLock(path: string): Promise<(() => Promise<void>) | undefined> {

@@ -5,7 +5,7 @@ import { isOtherRun } from '../transport/index.ts'
 import { SimulatedLanes } from './simulated-lanes.ts'
 import {
   type NetworkNode,
-  RELEASE_MS,
+  RELEASED_OPEN_MS,
   type ReleasableChannel,
   RETRANSMIT_MS,
   runOf,
@@ -182,10 +182,10 @@ class SimulatedChannel implements ReleasableChannel {
   retire(): void {
     this.#isOutOfUse = true
     const { host } = this.#owner
-    this.#link.clock.after(RELEASE_MS, () => host.run(this.#generation, () => this.close('it was retired')))
+    this.#link.clock.after(RELEASED_OPEN_MS, () => host.run(this.#generation, () => this.close('it was retired')))
   }
 
-  announceRelease(): void {
+  announceReleased(): void {
     this.#enqueue('release', NO_PAYLOAD)
   }
 

@@ -11,7 +11,7 @@ export const UNANSWERED_MS_MAX = 3_000
 export const SILENCE_MS_MIN = 30_000
 export const SILENCE_MS_MAX = 33_000
 /** How long a retired channel stays open for messages in flight. */
-export const RELEASE_MS = 60_000
+export const RELEASED_OPEN_MS = 60_000
 
 /** The type of a message on a connection. `release` means that the sender has retired the channel. */
 export type SegmentKind = FrameKind | 'release'
@@ -61,7 +61,7 @@ export interface ReleasableChannel extends PeerChannel {
   /** Whether the peer's process still responds on this channel. */
   answers(): boolean
   /** Notifies the peer that this side has retired the channel. */
-  announceRelease(): void
+  announceReleased(): void
   /** Stops new traffic and closes the channel once messages in flight have arrived. */
   retire(): void
 }

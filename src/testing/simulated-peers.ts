@@ -40,7 +40,7 @@ export class SimulatedPeers implements ChannelOwner {
   release(channel: PeerChannel): boolean {
     const current = this.#channels.get(channel.peer.nodeId)
     if (!current || current !== channel || current.hasCarriedCalls) return false
-    current.announceRelease()
+    current.announceReleased()
     this.onReleased(current)
     return true
   }

@@ -25,7 +25,11 @@ export function registerProjectChangeRoutes(app: App, needs: RouteNeeds): void {
 
   function migrationOf(project: string, query: z.infer<typeof MIGRATE_QUERY>, rights: Rights): ProjectRequest {
     known(project, rights)
-    return projects().releaseRequest({ project, rights: rights.toDeploy(project), isForAll: query.all === 'true' })
+    return projects().releaseCommandRequest({
+      project,
+      rights: rights.toDeploy(project),
+      isForAll: query.all === 'true',
+    })
   }
 
   route('GET /api/projects/{project}/migrate', {

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type OperationTarget, targetOf } from '../../deploy/contract/operation.ts'
 import { dataAgeIn } from '../../deploy/coordinator/projects/project-state.ts'
-import { missingReleaseText } from '../../deploy/coordinator/release-command.ts'
-import type { ReleaseLog } from '../../deploy/coordinator/release-log.ts'
+import { missingReleaseCommandText } from '../../deploy/coordinator/release-command.ts'
+import type { ReleaseCommandLog } from '../../deploy/coordinator/release-command-log.ts'
 import type { DataHistory, ReplacementEvent } from '../../deploy/plan/data-history.ts'
 import type { BackupSource } from './data-actions.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
@@ -18,13 +18,14 @@ import {
 
 /* Undoes failed or cancelled restores and major upgrades, and words their results. */
 
-export function restoreRules(state: DesiredState, releaseLog: ReleaseLog): OperationRules {
+export function restoreRules(state: DesiredState, releaseCommandLog: ReleaseCommandLog): OperationRules {
   return {
     undo: undoSteps,
     async finish(operation) {
       const events = replacementsOf(operation)
-      for (const event of events) await releaseLog.add(operation, event)
-      const advice = events.length > 0 ? releaseAdvice(state, operation, releaseLog.historyOf(operation)) : []
+      for (const event of events) await releaseCommandLog.add(operation, event)
+      const advice =
+        events.length > 0 ? releaseCommandAdvice(state, operation, releaseCommandLog.historyOf(operation)) : []
       return [restoreResult(state, operation), ...advice].join('. ')
     },
   }
@@ -61,12 +62,16 @@ function replacementsOf(operation: StoredOperation): ReplacementEvent[] {
 }
 
 /** Names the release commands that the restored data lacks. */
-function releaseAdvice(state: DesiredState, { scope, subject }: OperationTarget, dataHistory: DataHistory): string[] {
+function releaseCommandAdvice(
+  state: DesiredState,
+  { scope, subject }: OperationTarget,
+  dataHistory: DataHistory,
+): string[] {
   const all = state.plans().map((plan) => deploymentOf(plan))
   const deployments = all.filter((each) => isDeepStrictEqual(targetOf(each), { scope, subject }))
   return deployments.flatMap((deployment) => {
     const age = dataAgeIn({ deployments, dataHistory }, deployment)
-    return deployment.release && age.kind === 'older' ? missingReleaseText(deployment, age.cause) : []
+    return deployment.release && age.kind === 'older' ? missingReleaseCommandText(deployment, age.cause) : []
   })
 }
 

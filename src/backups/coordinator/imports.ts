@@ -6,7 +6,7 @@ import { directoriesOf } from '../../deploy/contract/volumes.ts'
 import type { OperationRunner } from '../../deploy/coordinator/operations/operation-runner.ts'
 import { busyError } from '../../deploy/coordinator/operations/operation-text.ts'
 import type { ServiceChanges } from '../../deploy/coordinator/operations/service-changes.ts'
-import type { ReleaseLog } from '../../deploy/coordinator/release-log.ts'
+import type { ReleaseCommandLog } from '../../deploy/coordinator/release-command-log.ts'
 import { replacementEvent } from './data-rules.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 
@@ -15,7 +15,7 @@ interface ImportsNeeds {
   runner: OperationRunner
   changes: Pick<ServiceChanges, 'targetOf'>
   backups: Pick<ClusterBackups, 'replaced'>
-  releaseLog: ReleaseLog
+  releaseCommandLog: ReleaseCommandLog
 }
 
 interface OpenImport {
@@ -84,7 +84,7 @@ export class Imports {
       const operation = context.operation()
       for (const directory of directories) await this.#needs.backups.replaced(directory, undefined)
       for (const directory of directories.length > 0 ? directories : [service])
-        await this.#needs.releaseLog.add(operation, replacementEvent({ directory }, operation))
+        await this.#needs.releaseCommandLog.add(operation, replacementEvent({ directory }, operation))
     }
     this.#open.delete(service)
     if (exitCode === TRANSFER_EXIT.done) return { state: 'succeeded' }

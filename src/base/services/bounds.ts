@@ -40,7 +40,7 @@ export const LIMIT_RANGES = {
 export const ROWS_MAX = 1_000
 
 /** Limits on the output of a release command that a node reports. The service's log has the rest. */
-export const RELEASE_OUTPUT = { linesMax: 100, charactersMax: 300 } as const
+export const RELEASE_COMMAND_OUTPUT = { linesMax: 100, charactersMax: 300 } as const
 
 /** Maximum number of unused data directories in a node's report. */
 export const UNUSED_DATA_MAX = 1_024

@@ -63,7 +63,7 @@ export function datedPackage(folder: string, runtime: string): { name: string; v
 export function hangingPgVersion(folder: string): string | undefined {
   const file = LOCKS['node']?.find((each) => lockedVersion(text(folder, each), 'pg'))
   const version = file && lockedVersion(text(folder, file), 'pg')
-  // Without a lock file, a range such as ^8.0.0 installs a later release.
+  // Without a lock file, a range such as ^8.0.0 installs a later version.
   return version && isBefore(version, file === 'package.json' ? '8.0' : '8.0.3') ? version : undefined
 }
 

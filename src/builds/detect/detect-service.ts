@@ -21,7 +21,7 @@ import { knownProgram, projectsBelow } from './known-program.ts'
 import { builtSite, nodeApp, packagedApp, shellStartScript, startWords } from './node-apps.ts'
 import { otherDockerfiles, otherLanguageOf } from './other-languages.ts'
 import { phpServer } from './php-site.ts'
-import { procfileApp, procfileOf, procfileRelease } from './procfile.ts'
+import { procfileApp, procfileOf, procfileReleaseCommand } from './procfile.ts'
 import { type DetectedProgram, has, isRunnable, type KnownProgram, names, text } from './project.ts'
 import { runtimesOf } from './runtime-pins.ts'
 
@@ -245,8 +245,8 @@ export function procfileNotes(folder: string, detection: Detection): string[] {
 }
 
 /** Explains what happens to the `release` line of a Procfile. @param release the release command in the completed manifest */
-export function releaseNotes(folder: string, release: string | undefined, isInProject: boolean): string[] {
-  const line = procfileRelease(folder)
+export function releaseCommandNotes(folder: string, release: string | undefined, isInProject: boolean): string[] {
+  const line = procfileReleaseCommand(folder)
   if (line === undefined) return []
   if (line === release)
     return [

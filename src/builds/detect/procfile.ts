@@ -22,7 +22,7 @@ export function withPython3(line: string): string {
   return line.replaceAll(/(?<=^|&&\s*|;\s+|\bexec\s+)python(?=\s)/g, 'python3')
 }
 
-export function procfileRelease(folder: string): string | undefined {
+export function procfileReleaseCommand(folder: string): string | undefined {
   const line = procfileOf(folder).get('release')
   return line === undefined ? undefined : withPython3(line)
 }

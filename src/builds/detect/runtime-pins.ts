@@ -32,7 +32,7 @@ export interface RuntimePin {
   range: string | undefined
 }
 
-/** The long-term releases of Node.js, from version 4 in steps of 2. */
+/** The long-term versions of Node.js, from version 4 in steps of 2. */
 const LTS_NAMES = 'argon boron carbon dubnium erbium fermium gallium hydrogen iron jod krypton lithium'.split(' ')
 
 /** Only these versions of Java keep their images. */

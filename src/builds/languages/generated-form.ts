@@ -3,7 +3,7 @@ import { posix } from 'node:path'
 import { HOME_PATH, JAVA_COMMAND, type Manifest, PRODUCTION_DEFAULTS } from '../../service/index.ts'
 import type { ProjectSettings } from '../packing/project-settings.ts'
 import { dockerfileOf, usesSdk } from '../detect/detect-service.ts'
-import { procfileRelease } from '../detect/procfile.ts'
+import { procfileReleaseCommand } from '../detect/procfile.ts'
 import { parseCommand } from '../detect/project.ts'
 import { type Language, RUNTIMES } from '../detect/runtime-pins.ts'
 import { writtenManifest } from '../packing/read-service.ts'
@@ -61,7 +61,7 @@ export async function generatedForm(
       startTimeoutMs: written.startTimeoutMs ?? GENERATED_START_MS,
       ...project.manifest,
       ...(listens && { ports: { http: 0 }, web: { port: 'http', ...web } }),
-      ...(command === undefined && { release: written.release ?? procfileRelease(folder) }),
+      ...(command === undefined && { release: written.release ?? procfileReleaseCommand(folder) }),
       // The whole container is writable.
       scratch: undefined,
       // Without an init process, a program that does not handle SIGTERM would ignore it.

@@ -9,7 +9,7 @@ import { type ContainerOptions, packContainer } from './pack-container.ts'
 import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import type { BundleMethod } from '../../bundles/archive/bundle-manifest.ts'
 import { checkInstalled, checkLocked } from './check-packages.ts'
-import { type Detection, detectionNotes, procfileNotes, releaseNotes } from '../detect/detect-service.ts'
+import { type Detection, detectionNotes, procfileNotes, releaseCommandNotes } from '../detect/detect-service.ts'
 import { applyFrameworkFolders } from '../detect/framework-folders.ts'
 import { hasRouter, rewriteWarnings, withRouter } from '../detect/php-site.ts'
 import type { KnownProgram } from '../detect/project.ts'
@@ -22,7 +22,7 @@ import { leaveOutPrivateData, protectPrivateFiles, protectServedFolder } from '.
 import { applyReserved, type ReservedFile } from './reserved-files.ts'
 import { checkWritableFolders, markEmptyFolders } from './program-folders.ts'
 import { completeSettings, type ProjectSettings, withSettings } from './project-settings.ts'
-import { releaseFiles, releasePackages } from './release-files.ts'
+import { releaseCommandFiles, releaseCommandPackages } from './release-command-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
 import { addShared, usedPackages } from './source-imports.ts'
 import { type FolderService, type ReadOptions, readService } from './read-service.ts'
@@ -32,7 +32,7 @@ export interface PackOptions extends ReadOptions, SegmentedBundleOptions {
   /** Files and folders that the deploy names for other purposes. */
   reserved?: readonly ReservedFile[]
   /** Returns the release command that the deploy sets or keeps, or null if it removes the command. Without one, the manifest's applies. */
-  releaseOf?: (service: string) => Promise<string | null | undefined>
+  releaseCommandOf?: (service: string) => Promise<string | null | undefined>
   /** The service's methods, if known. Otherwise the first node that runs this version reports them. */
   methods?: readonly BundleMethod[]
   /**
@@ -90,8 +90,8 @@ export async function packBundle(folder: string, output: string, options: PackOp
   const hasBuiltFolder = manifest.exec !== undefined || manifest.pythonService
   if (hasBuiltFolder && options.packBuilt) return options.packBuilt({ manifest, program, notes, hasOwnManifest })
 
-  const release = await releaseCommandOf(service, options)
-  if (release !== undefined) notes.push(...addReleaseFiles(realFolder, service, release))
+  const release = await neededReleaseCommand(service, options)
+  if (release !== undefined) notes.push(...addReleaseCommandFiles(realFolder, service, release))
   notes.push(...(await checkSubmodules(realFolder, submodules, manifest['files'])))
 
   const { selection, notes: selectionNotes } = await selectContents(realFolder, service, release, options)
@@ -186,7 +186,7 @@ function serviceNotes(folder: string, { manifest, detection }: FolderService, { 
   const notes: string[] = []
   if (!isExplicitProgram) notes.push(...detectionNotes(folder, manifest.name as string, detection, isInProject))
   if (!isInProject) notes.push(...procfileNotes(folder, detection))
-  if (!hasCommand) notes.push(...releaseNotes(folder, manifest.release, isInProject))
+  if (!hasCommand) notes.push(...releaseCommandNotes(folder, manifest.release, isInProject))
   return notes
 }
 
@@ -205,24 +205,24 @@ function addPhpRouter(folder: string, manifest: Manifest): string[] {
 }
 
 /** Returns the release command whose files the bundle needs. The deploy's own counts only for a detected program. */
-async function releaseCommandOf(
+async function neededReleaseCommand(
   { manifest, detection }: FolderService,
   options: PackOptions,
 ): Promise<string | undefined> {
   if (detection.kind !== 'program') return manifest.release
 
-  const requested = await options.releaseOf?.(manifest.name as string)
+  const requested = await options.releaseCommandOf?.(manifest.name as string)
   const isRemoved = requested === null
   if (isRemoved) return undefined
   return requested ?? manifest.release
 }
 
 /** Extends the manifest's `files` for the release command, if detection chose that list. @returns notes for the user */
-function addReleaseFiles(folder: string, { manifest, detection }: FolderService, release: string): string[] {
+function addReleaseCommandFiles(folder: string, { manifest, detection }: FolderService, release: string): string[] {
   const detectedFiles = detectedProgram(detection)?.files
   if (!detectedFiles || manifest['files'] !== detectedFiles) return []
 
-  manifest['files'] = [...new Set([...releaseFiles(folder, release), ...detectedFiles])]
+  manifest['files'] = [...new Set([...releaseCommandFiles(folder, release), ...detectedFiles])]
   return ['Packing more than the build output, because the release command may need other files']
 }
 
@@ -332,7 +332,7 @@ async function programFiles(
   { files: listed }: Manifest,
   { program, release, ignored }: { program: KnownProgram | undefined; release: string | undefined } & SelectOptions,
 ): Promise<Selection> {
-  const tools = program && release !== undefined ? releasePackages(folder, release) : []
+  const tools = program && release !== undefined ? releaseCommandPackages(folder, release) : []
   const required = [...dependenciesOf(readPackageJson(folder)), ...tools]
   const hasPackages = !listed || onlyExcludes(listed) || (program && Array.isArray(listed) && listed.includes('.'))
   // `p2p test` and `p2p dev` link P2P Core into node_modules. Include it only if the program depends on it.

@@ -10,7 +10,7 @@ import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { SOURCE_LINK_NAME, type SourceLink } from '../../bundles/contract/source-link.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import { isWholeSite, type Manifest } from '../../service/index.ts'
-import { procfileRelease } from '../detect/procfile.ts'
+import { procfileReleaseCommand } from '../detect/procfile.ts'
 import { addSecretVariables, type PackOptions } from './pack-bundle.ts'
 import { escapeVariables, type ProjectSettings } from './project-settings.ts'
 import { type FolderService, readService, writtenManifest } from './read-service.ts'
@@ -42,7 +42,7 @@ export async function packDevBundle(source: DevSource, output: string, options: 
   if (manifest.exec && isDetected) manifest.exec.env = inDevelopmentMode(manifest.exec.env)
   await addSecretVariables(manifest, options, isDetected)
 
-  const releaseCommand = (await options.releaseOf?.(name)) ?? manifest.release
+  const releaseCommand = (await options.releaseCommandOf?.(name)) ?? manifest.release
   const attempt = source.attemptOf(releaseCommand !== undefined)
   const link: SourceLink = { folder: source.folder, path: source.path, attempt }
   const linkFile = generatedFile(SOURCE_LINK_NAME, utf8(JSON.stringify(link)))
@@ -71,7 +71,7 @@ async function readWithDevServer(
 ): Promise<FolderService> {
   const written = await writtenManifest(folder, project)
   const isMainProgram = project.command === undefined
-  const release = isMainProgram ? (written.release ?? procfileRelease(folder)) : undefined
+  const release = isMainProgram ? (written.release ?? procfileReleaseCommand(folder)) : undefined
   const listens = project.listens || (isMainProgram && (written.exec === undefined || written.ports !== undefined))
 
   // The development server serves the static files itself.

@@ -11,7 +11,7 @@ import { MAIN_FILES } from '../../runtime/index.ts'
 import { isWebAppManifest, type Manifest, parseManifest, PYTHON_MAIN } from '../../service/index.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { type Detection, detectService, DOCKERFILES, hasPythonService } from '../detect/detect-service.ts'
-import { procfileRelease } from '../detect/procfile.ts'
+import { procfileReleaseCommand } from '../detect/procfile.ts'
 import type { KnownProgram } from '../detect/project.ts'
 import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { withAssumedPort } from './pack-container.ts'
@@ -100,7 +100,7 @@ function applyDetection(
   } else if (detection.kind === 'program') {
     Object.assign(raw, programManifest(detection.program, raw))
 
-    const release = project?.command === undefined ? procfileRelease(folder) : undefined
+    const release = project?.command === undefined ? procfileReleaseCommand(folder) : undefined
     if (release !== undefined) raw['release'] ??= release
   }
 }

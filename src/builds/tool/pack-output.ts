@@ -61,7 +61,7 @@ export async function packOutput(
     name,
     reserved: settings.reserved.map((path) => ({ path: join(folder, path) })),
     secretsOf: async () => secrets,
-    releaseOf: async () => release,
+    releaseCommandOf: async () => release,
     packBuilt: (program) => packProgram(root, settings, program, { output, directory, existing, isZstd }),
   }
   const packed = await packDetected(folder, output, settings, options)
@@ -163,10 +163,10 @@ async function packProgram(
   if (exec && node !== undefined) exec.env = { ...exec.env, [BUNDLED_NODE]: node }
   // A workspace may keep the command at its root, which is in the PATH.
   if (exec && !has(folder, exec.command)) exec.command = exec.command.replace(/^\.\/node_modules\/\.bin\//, '')
-  const hasRelease = (settings.release ?? manifest.release) !== undefined
+  const hasReleaseCommand = (settings.release ?? manifest.release) !== undefined
   // A release command may need more than the server does, and a Go program may open any file.
   const listed =
-    (hasRelease || has(folder, 'go.mod')) && program?.files === manifest['files'] ? undefined : manifest['files']
+    (hasReleaseCommand || has(folder, 'go.mod')) && program?.files === manifest['files'] ? undefined : manifest['files']
   const manager = addPackageManager(root, settings, manifest, listed !== undefined && listed === program?.files)
   notes.push(...manager.notes)
   const select = (): LayerFileEntry[] =>

@@ -110,7 +110,7 @@ export async function packSource(
     folder: source.folder,
     project,
     secrets: (await options.secretsOf?.(service)) ?? [],
-    release: await options.releaseOf?.(service),
+    release: await options.releaseCommandOf?.(service),
     reserved: reserved.map((path) => slashed(relative(absolute, join(root, path)))),
     links,
     outer: repository.settings,

@@ -54,7 +54,7 @@ export function bundledNode(folders: readonly [string, string]): string | undefi
   return version && range ? `${version} ${range}` : undefined
 }
 
-/** A current npm does not start on a Node.js before 16. Each release here suits the versions before the given one. */
+/** A current npm does not start on a Node.js before 16. Each version here suits the Node.js versions before the given one. */
 const OLD_NPM = Object.entries({ '10.0.0': 'npm@6', '12.13.0': 'npm@7', '16.0.0': 'npm@8' })
 
 /** npm verifies the download's checksum. @param folders the service's, and then its workspace */

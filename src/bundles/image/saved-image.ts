@@ -155,7 +155,7 @@ export async function gzippedLayer(
   return { file, digest: hash.digest('hex'), sizeBytes: (await stat(file)).size }
 }
 
-/** Decompresses a layer. Early releases of Node.js 24 stop after its first frame, without an error. */
+/** Decompresses a layer. Early versions of Node.js 24 stop after its first frame, without an error. */
 async function* zstdContent(file: string): AsyncGenerator<Buffer> {
   const { size } = await stat(file)
   const decoder = createZstdDecompress()

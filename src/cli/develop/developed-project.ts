@@ -70,7 +70,7 @@ export class DevelopedProject implements Development {
   #hasSite = false
   #isDeploying = true
   /** When release commands were last asked for: at the start, or by saving the file. */
-  #releasedMs: number
+  #releaseCommandsAskedMs: number
   /** Each start deploys every service anew, because its code may have changed in the meantime. */
   readonly #startedMs: number
 
@@ -80,7 +80,7 @@ export class DevelopedProject implements Development {
     this.#root = project?.folder ?? options.folder
     this.#options = options
     this.#startedMs = cli.wallMs()
-    this.#releasedMs = this.#startedMs
+    this.#releaseCommandsAskedMs = this.#startedMs
     this.screen = new DevScreen(cli, (service) => this.#folderOf(service))
   }
 
@@ -244,8 +244,8 @@ export class DevelopedProject implements Development {
       folder: this.#options.folder,
       sitePort: this.#options.ports.page,
       canMount: bwrap !== undefined || (unshareMounts !== undefined && setpriv !== undefined),
-      attemptOf: (service, hasRelease) =>
-        Math.max(this.#attempts.get(service) ?? this.#startedMs, hasRelease ? this.#releasedMs : 0),
+      attemptOf: (service, hasReleaseCommand) =>
+        Math.max(this.#attempts.get(service) ?? this.#startedMs, hasReleaseCommand ? this.#releaseCommandsAskedMs : 0),
     })
     return this.#plan
   }
@@ -270,7 +270,7 @@ export class DevelopedProject implements Development {
     this.#unwatchSettings()
     const described = this.#project?.file ?? serviceFolders(this.#root).map((folder) => join(folder, 'manifest.json'))
     this.#unwatchSettings = watchFiles([described, files].flat(), (path) => {
-      if (path === this.#project?.file) this.#releasedMs = this.#cli.wallMs()
+      if (path === this.#project?.file) this.#releaseCommandsAskedMs = this.#cli.wallMs()
       this.#deploys.request()
     })
   }

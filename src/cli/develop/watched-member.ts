@@ -34,7 +34,7 @@ export class WatchedMember {
   readonly #folder: string
   readonly #local: LocalMember
   #savedMs: number | undefined
-  #hasMentionedRelease = false
+  #hasMentionedReleaseCommand = false
 
   /** @param otherFolders the folders of other services inside this one's */
   constructor(needs: WatchedMemberNeeds, local: LocalMember, folder: string, otherFolders: readonly string[]) {
@@ -73,9 +73,9 @@ export class WatchedMember {
     const watched = this.#watched
     const isWatched = restartsService(watched, path)
     const isSource = restartsService({ ...watched, watch: true }, path)
-    const isOfRelease = isMigration(this.#folder, path)
-    if ((isWatched || isSource || isOfRelease) && retry(member.name)) return
-    if (isOfRelease) this.#mentionRelease()
+    const isOfReleaseCommand = isMigration(this.#folder, path)
+    if ((isWatched || isSource || isOfReleaseCommand) && retry(member.name)) return
+    if (isOfReleaseCommand) this.#mentionReleaseCommand()
 
     // A server that reloads by itself cannot do so once it has exited.
     const state = services.stateOf(member.name)
@@ -90,11 +90,11 @@ export class WatchedMember {
   }
 
   /** A migration that ran as soon as it was created would be recorded as done before it had been written. */
-  #mentionRelease(): void {
+  #mentionReleaseCommand(): void {
     const { member, keys, manifest } = this.#local
-    if (this.#hasMentionedRelease || !(keys.release ?? manifest?.release)) return
+    if (this.#hasMentionedReleaseCommand || !(keys.release ?? manifest?.release)) return
 
-    this.#hasMentionedRelease = true
+    this.#hasMentionedReleaseCommand = true
     this.#needs.screen.say(`A migration of ${member.name} has changed. To run its release command, save p2p.yaml`)
   }
 

@@ -5,7 +5,7 @@ import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { DatabaseEvidence } from '../../deploy/plan/free-connections.ts'
 import { deploymentOf, neededBy, type ServicePlan } from '../../deploy/plan/index.ts'
-import { releaseSessionName } from '../../deploy/plan/release.ts'
+import { releaseCommandSessionName } from '../../deploy/plan/release-command-run.ts'
 import type { MigrationState } from '../plan/migration-sessions.ts'
 import { connectionUse, type DatabaseProbe } from './database-probes.ts'
 
@@ -29,7 +29,7 @@ interface WatchedRollout {
   evidence: DatabaseEvidence
 }
 
-interface WatchedRelease {
+interface WatchedReleaseCommand {
   id: string
   service: string
   probes: readonly DatabaseProbe[]
@@ -43,7 +43,7 @@ export class RolloutWatch {
   readonly #needs: RolloutWatchNeeds
   /** Both by service. */
   readonly #rollouts = new Map<string, WatchedRollout>()
-  readonly #releases = new Map<string, WatchedRelease>()
+  readonly #releaseCommands = new Map<string, WatchedReleaseCommand>()
   readonly #stopping = new AbortController()
   #unsubscribe: (() => void) | undefined
 
@@ -57,7 +57,7 @@ export class RolloutWatch {
       for (const service of new Set([...changed, ...this.#rollouts.keys()])) {
         const plan = this.#needs.state.plan(service)
         this.#followRollout(service, plan)
-        this.#followRelease(service, plan)
+        this.#followReleaseCommand(service, plan)
       }
     })
   }
@@ -65,7 +65,7 @@ export class RolloutWatch {
   stop(): void {
     this.#unsubscribe?.()
     this.#stopping.abort()
-    for (const { ended } of this.#releases.values()) ended.abort()
+    for (const { ended } of this.#releaseCommands.values()) ended.abort()
   }
 
   evidenceOf(service: string): DatabaseEvidence | undefined {
@@ -101,13 +101,13 @@ export class RolloutWatch {
     reconciler.requestPass()
   }
 
-  #followRelease(service: string, plan: ServicePlan | undefined): void {
+  #followReleaseCommand(service: string, plan: ServicePlan | undefined): void {
     const run = plan?.rollout.release
-    const known = this.#releases.get(service)
+    const known = this.#releaseCommands.get(service)
     if (run?.state === 'running' && run.id === known?.id) return
 
     if (known) {
-      this.#releases.delete(service)
+      this.#releaseCommands.delete(service)
       known.ended.abort()
       if (run?.state !== 'succeeded') for (const probe of known.probes) void this.#endSessions(known, probe)
     }
@@ -117,32 +117,34 @@ export class RolloutWatch {
 
     const { clock } = this.#needs
     const ageMs = Math.max(run.pendingMs, clock.wallMs() - plan.rollout.startedAtMs)
-    const release = { id: run.id, service, probes, startedMs: clock.nowMs() - ageMs, ended: new AbortController() }
-    this.#releases.set(service, release)
-    for (const probe of probes) void this.#watchLocks(release, probe)
+    const watched = { id: run.id, service, probes, startedMs: clock.nowMs() - ageMs, ended: new AbortController() }
+    this.#releaseCommands.set(service, watched)
+    for (const probe of probes) void this.#watchLocks(watched, probe)
   }
 
   /** Reports a blockage that consecutive readings show. A database that does not respond never fails the command. */
-  async #watchLocks(release: WatchedRelease, probe: DatabaseProbe): Promise<void> {
-    const { id, service, startedMs, ended } = release
+  async #watchLocks(watched: WatchedReleaseCommand, probe: DatabaseProbe): Promise<void> {
+    const { id, service, startedMs, ended } = watched
     const { clock } = this.#needs
     const isOfRun = (ageMs: number): boolean => clock.nowMs() - ageMs >= startedMs
     let seen: { key: string; dueMs: number } | undefined
 
     while (await this.#pause(ended.signal)) {
-      const state = await probe.migration({ name: releaseSessionName(service, id), isOfRun }).catch(() => undefined)
+      const state = await probe
+        .migration({ name: releaseCommandSessionName(service, id), isOfRun })
+        .catch(() => undefined)
       if (!state) continue
 
       const { blockage } = state
       if (!blockage) seen = undefined
       else if (blockage.key !== seen?.key) seen = { key: blockage.key, dueMs: clock.nowMs() + blockage.confirmMs }
-      else if (clock.nowMs() >= seen.dueMs) return this.#stopRelease(release, probe, blockage)
+      else if (clock.nowMs() >= seen.dueMs) return this.#stopReleaseCommand(watched, probe, blockage)
     }
   }
 
   /** Cancels the statement before the command is killed, so that a tool such as Knex can clear its own lock. */
-  async #stopRelease(
-    { id, service, ended }: WatchedRelease,
+  async #stopReleaseCommand(
+    { id, service, ended }: WatchedReleaseCommand,
     probe: DatabaseProbe,
     { sessionId, reason }: NonNullable<MigrationState['blockage']>,
   ): Promise<void> {
@@ -150,7 +152,7 @@ export class RolloutWatch {
     const evidence = this.evidenceOf(service)
     if (!evidence || ended.signal.aborted) return
 
-    evidence.blockedRelease = { id, reason, isCleaningUp: true }
+    evidence.blockedReleaseCommand = { id, reason, isCleaningUp: true }
     try {
       await probe.cancelStatement(sessionId)
       await delay(clock, CLEAN_UP_MS, ended.signal)
@@ -158,12 +160,12 @@ export class RolloutWatch {
       // Either the command has exited, or only killing it can end the statement.
     }
 
-    evidence.blockedRelease = { id, reason, isCleaningUp: false }
+    evidence.blockedReleaseCommand = { id, reason, isCleaningUp: false }
     reconciler.requestPass()
   }
 
   /** Not every server notices that a client has gone. A second round finds what the command began just before it was killed. */
-  async #endSessions({ id, service, startedMs }: WatchedRelease, probe: DatabaseProbe): Promise<void> {
+  async #endSessions({ id, service, startedMs }: WatchedReleaseCommand, probe: DatabaseProbe): Promise<void> {
     const { clock, log } = this.#needs
     const { database } = probe
     const endedMs = clock.nowMs() + POLL_MS
@@ -173,7 +175,7 @@ export class RolloutWatch {
     }
 
     const endAll = async (): Promise<void> => {
-      const { sessionIds } = await probe.migration({ name: releaseSessionName(service, id), isOfRun })
+      const { sessionIds } = await probe.migration({ name: releaseCommandSessionName(service, id), isOfRun })
       for (const session of sessionIds) await probe.endSession(session)
     }
 
@@ -186,7 +188,7 @@ export class RolloutWatch {
 
   /** Whether a release command is running, to which a session without a name may belong. */
   #isMigrating(database: string): boolean {
-    return this.#releases.values().some(({ probes }) => probes.some((probe) => probe.database === database))
+    return this.#releaseCommands.values().some(({ probes }) => probes.some((probe) => probe.database === database))
   }
 
   /** @returns false if the signal has ended the pause */

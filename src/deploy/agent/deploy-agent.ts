@@ -35,7 +35,7 @@ import { NodeLeases } from './node-leases.ts'
 import { applyScopes, messagingReport } from './plan-scopes.ts'
 import { Prefetcher } from './prefetcher.ts'
 import { RecentCallers } from './recent-callers.ts'
-import { ReleaseRunner } from './release-runner.ts'
+import { ReleaseCommandRunner } from './release-command-runner.ts'
 import { RunningCommands } from './running-command.ts'
 import { ServiceCommands } from './service-commands.ts'
 import { ServicePauses } from './service-pauses.ts'
@@ -88,7 +88,7 @@ export class DeployAgent implements Component {
   readonly #plan: CurrentPlan
   readonly #specNeeds: SpecNeeds
   readonly #reconcilers = new Map<string, ServiceReconciler>()
-  readonly #releases = new Map<string, ReleaseRunner>()
+  readonly #releaseCommands = new Map<string, ReleaseCommandRunner>()
   readonly #prefetcher: Prefetcher
   readonly #pauses: ServicePauses
   readonly #moves: DataMoves
@@ -243,7 +243,7 @@ export class DeployAgent implements Component {
     this.#buckets.stop()
     await this.#unusedData.settled
     await this.#reports.stop()
-    await Promise.all([...this.#releases.values()].map((runner) => runner.stop()))
+    await Promise.all([...this.#releaseCommands.values()].map((runner) => runner.stop()))
     await this.#planQueue.settled
     await this.#collecting
   }
@@ -275,7 +275,7 @@ export class DeployAgent implements Component {
       ...(unusedData.length > 0 && { unusedData }),
       ...(written.length > 0 && { written }),
       assignments: [...this.#reconcilers.values()].map((reconciler) => {
-        const release = this.#releases.get(reconciler.service)?.report()
+        const release = this.#releaseCommands.get(reconciler.service)?.report()
         const replica = this.#replicas.report(reconciler.service)
         const bucket = this.#buckets.report(reconciler.service)
         return {
@@ -386,7 +386,7 @@ export class DeployAgent implements Component {
         },
       )
       if (!assignment && adopted.includes(service)) this.#reconciler(service).retryNow()
-      const runner = assignment?.release ? this.#releaseRunner(service) : this.#releases.get(service)
+      const runner = assignment?.release ? this.#releaseCommandRunner(service) : this.#releaseCommands.get(service)
       runner?.setTarget(assignment?.release)
     }
     const moving = [...desired.values()].filter(({ move }) => move?.state === 'copying').map(({ service }) => service)
@@ -423,19 +423,19 @@ export class DeployAgent implements Component {
     return reconciler
   }
 
-  #releaseRunner(service: string): ReleaseRunner {
+  #releaseCommandRunner(service: string): ReleaseCommandRunner {
     const runner =
-      this.#releases.get(service) ??
-      new ReleaseRunner({
+      this.#releaseCommands.get(service) ??
+      new ReleaseCommandRunner({
         clock: this.#needs.clock,
         log: this.#log,
         specOf: (deployment, signal) => specOf(this.#specNeeds, { deployment, instances: 0 }, signal),
         run: (command, spec) => this.#commands.run(service, command, spec),
-        lastRun: () => this.#state.run(releaseKey(service)),
-        saveRun: (run) => this.#state.saveRun(releaseKey(service), run),
+        lastRun: () => this.#state.run(releaseCommandKey(service)),
+        saveRun: (run) => this.#state.saveRun(releaseCommandKey(service), run),
         onChange: () => this.#reports.request(),
       })
-    this.#releases.set(service, runner)
+    this.#releaseCommands.set(service, runner)
     return runner
   }
 
@@ -463,9 +463,9 @@ export class DeployAgent implements Component {
   /** Deletes the state of a removed service, unless a newer plan has added it back. */
   async #deleteState({ service }: ServiceReconciler): Promise<void> {
     if (this.#reconcilers.has(service)) return
-    this.#releases.delete(service)
+    this.#releaseCommands.delete(service)
     await this.#state.forget(service)
-    if (this.#state.run(releaseKey(service))) await this.#state.forget(releaseKey(service))
+    if (this.#state.run(releaseCommandKey(service))) await this.#state.forget(releaseCommandKey(service))
   }
 
   async #inUse(service: string, digest: ArtifactDigest): Promise<void> {
@@ -511,6 +511,6 @@ export class DeployAgent implements Component {
 }
 
 /** Returns the name under which a service's last release command is stored among the job runs. No service name contains a slash. */
-function releaseKey(service: string): string {
+function releaseCommandKey(service: string): string {
   return `${service}/release`
 }

@@ -249,7 +249,7 @@ export const MOVE_REQUEST = z.strictObject({
 const ROLLOUT_STATES = ['running', 'succeeded', 'rolled-back', 'failed', 'superseded'] as const
 const ROLLOUT_NODE_STATES = ['waiting', 'fetching', 'starting', 'watching', 'done', 'failed', 'returned'] as const
 /** In state `waiting`, no node has been chosen yet or the node is still fetching the bundle. */
-export const RELEASE_STATES = ['waiting', 'running', 'succeeded', 'failed'] as const
+export const RELEASE_COMMAND_STATES = ['waiting', 'running', 'succeeded', 'failed'] as const
 
 const MOMENT_MS = describe(z.number(), 'Unix milliseconds')
 
@@ -321,7 +321,7 @@ export const ROLLOUT = z
     release: describe(
       z
         .object({
-          state: z.enum(RELEASE_STATES),
+          state: z.enum(RELEASE_COMMAND_STATES),
           node_id: z.string().optional(),
           /** Why the run failed or has not started. */
           reason: z.string().optional(),

@@ -22,7 +22,7 @@ export function withVersion(service: string, version: string): string {
 }
 
 /** Time limit of a release command, unless the deployment sets `releaseTimeoutMs`. */
-export const RELEASE_TIMEOUT_MS = 10 * 60_000
+export const RELEASE_COMMAND_TIMEOUT_MS = 10 * 60_000
 
 /** The desired state of one service, as requested by a user. Each service has one deployment, and every change creates a new generation. */
 export interface Deployment extends Omit<Internal<typeof schemas.DEPLOYMENT>, 'envNames'> {
@@ -113,7 +113,7 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   /** Runs the release command even if nothing has changed. */
   repeatsRelease?: boolean
   /** What the plan of its project has decided about the release command. */
-  plannedRelease?: ReleaseDecision
+  plannedRelease?: ReleaseCommandDecision
   /** Set if the bundle holds code that was deployed before, and the user has not asked to deploy that code. */
   code?: string | undefined
   /** Whether omitted fields get their defaults instead of keeping their values. */
@@ -135,7 +135,7 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
 }
 
 /** Whether a change runs a service's release command, and why. Only a `repeat` finds nothing new to do. */
-export type ReleaseDecision =
+export type ReleaseCommandDecision =
   { runs: true; reason: 'new-code' | 'requested' | 'repeat' } | { runs: false; reason: 'rollback' | 'other-data' }
 
 export type Hold = NonNullable<DeploymentStatus['hold']>
@@ -146,7 +146,7 @@ export type RolloutStatus = Internal<typeof schemas.ROLLOUT>
 export type RolloutState = RolloutStatus['state']
 export type RolloutNodeState = RolloutStatus['nodes'][number]['state']
 /** Progress of one run of a release command. */
-export type ReleaseProgress = Omit<NonNullable<RolloutStatus['release']>, 'nodeId'>
+export type ReleaseCommandProgress = Omit<NonNullable<RolloutStatus['release']>, 'nodeId'>
 
 /** Status of a P2P Core upgrade. */
 export interface UpgradeStatus {

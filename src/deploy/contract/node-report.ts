@@ -1,10 +1,10 @@
 import { z } from 'zod'
-import { DEPLOYED_SERVICE, RELEASE_OUTPUT, UNUSED_DATA_MAX } from '../../base/services/bounds.ts'
+import { DEPLOYED_SERVICE, RELEASE_COMMAND_OUTPUT, UNUSED_DATA_MAX } from '../../base/services/bounds.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { FAILURE_CAUSES } from '../../base/services/failure-cause.ts'
 import type { Internal } from '../../base/json/field-names.ts'
 import { BUCKET_REPORT } from '../../buckets/contract/layout.ts'
-import { RELEASE_STATES } from './deployment-schemas.ts'
+import { RELEASE_COMMAND_STATES } from './deployment-schemas.ts'
 import { REPLICA_REPORT } from '../../databases/contract/replication.ts'
 import { PAGE_REPORT, PAGE_STATES } from './page-schemas.ts'
 import { WRITTEN_DATA } from '../../runtime/contract/written-data.ts'
@@ -52,13 +52,13 @@ const RUN = z.object({
   exitCode: optional(COUNT),
 })
 
-const RELEASE = z.object({
+const RELEASE_COMMAND = z.object({
   id: z.string().max(128),
-  state: z.enum(RELEASE_STATES),
+  state: z.enum(RELEASE_COMMAND_STATES),
   reason: optional(TEXT),
   output: optional(
     z.object({
-      lines: z.array(z.string().max(RELEASE_OUTPUT.charactersMax)).max(RELEASE_OUTPUT.linesMax),
+      lines: z.array(z.string().max(RELEASE_COMMAND_OUTPUT.charactersMax)).max(RELEASE_COMMAND_OUTPUT.linesMax),
       total: COUNT,
     }),
   ),
@@ -91,7 +91,7 @@ const ASSIGNMENT = z.object({
   instances: z.array(INSTANCE),
   /** Last run of a job on this node, reported until the next one starts. */
   run: optional(RUN),
-  release: optional(RELEASE),
+  release: optional(RELEASE_COMMAND),
   /** Why the plan cannot be applied, including the fix. */
   failure: optional(TEXT),
   failureCause: optional(z.enum(FAILURE_CAUSES)),

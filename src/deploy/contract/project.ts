@@ -138,7 +138,7 @@ export interface Projects {
    */
   undoRequest(choice: RollbackChoice & { revision: number }): ProjectRequest
   /** Returns the request that runs the release commands that the data lacks, or all of them. */
-  releaseRequest(choice: Pick<RollbackChoice, 'project' | 'rights'> & { isForAll: boolean }): ProjectRequest
+  releaseCommandRequest(choice: Pick<RollbackChoice, 'project' | 'rights'> & { isForAll: boolean }): ProjectRequest
   /** Says what routing a host to one of its services would change, or without a service, removing the host. */
   compareHost(project: string, host: string, service: string | undefined): ComparisonRow[]
   /** Plans each service as if the secrets were set and the services before it were deployed. Changes nothing. */

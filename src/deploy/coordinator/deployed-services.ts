@@ -33,7 +33,7 @@ export class DeployedServices {
     const { state, reconciler } = this.#needs
     const plans = services?.flatMap((service) => state.plan(service) ?? []) ?? state.plans()
     const reports = reconciler.reports()
-    return plans.map((plan) => this.#statusOf(withoutReleaseOutput(plan), reports))
+    return plans.map((plan) => this.#statusOf(withoutReleaseCommandOutput(plan), reports))
   }
 
   wanted(): ReadonlyMap<string, number> {
@@ -134,7 +134,7 @@ export class DeployedServices {
 }
 
 /** Keeps the list of deployments small, because dashboards receive it after every change. */
-function withoutReleaseOutput(plan: ServicePlan): ServicePlan {
+function withoutReleaseCommandOutput(plan: ServicePlan): ServicePlan {
   if (!plan.rollout.release?.output) return plan
   const { output: _output, ...release } = plan.rollout.release
   return { ...plan, rollout: { ...plan.rollout, release } }

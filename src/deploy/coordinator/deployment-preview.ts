@@ -22,7 +22,7 @@ import { type PreparedDeployment, prepareDeployment } from './prepare-deployment
 import { lostPrivateCalls, type RecordedCall } from './private-calls.ts'
 import { loginVersion } from './projects/generated-secrets.ts'
 import type { Reconciler } from './reconciler.ts'
-import type { ReleaseLog } from './release-log.ts'
+import type { ReleaseCommandLog } from './release-command-log.ts'
 import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
 import { type EmptyStart, onceOnly, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
@@ -46,7 +46,7 @@ export interface DeploymentPreviewNeeds {
   limitChecks: LimitChecks
   members?: ProjectMembers | undefined
   isUnlistedAccount?: ((name: string) => boolean) | undefined
-  releaseLog: ReleaseLog
+  releaseCommandLog: ReleaseCommandLog
   variablesOf: (project: string | undefined) => VariableSet | undefined
 }
 
@@ -98,7 +98,7 @@ export class DeploymentPreview {
       plans: assumed?.plans ?? state.plans(),
       isPlaced: this.#isPlaced(request.service, assumed),
       directories: state.directories(),
-      dataHistoryOf: (deployment) => this.#needs.releaseLog.historyOf(targetOf(deployment)),
+      dataHistoryOf: (deployment) => this.#needs.releaseCommandLog.historyOf(targetOf(deployment)),
       generation: state.lastGeneration(request.service) + 1,
       nodes: reconciler.planNodes().map((node) => this.#withKnownFeatures(node, plan)),
       reports: reconciler.reports(),

@@ -7,7 +7,7 @@ import type { ServicePlan } from '../plan/index.ts'
 import { type DescribedDeployment, variableRefusals } from './check-variables.ts'
 import { engineRefusals } from './container-checks.ts'
 import { limitRefusals } from './limited-deploy.ts'
-import { releaseRefusals } from './release-command.ts'
+import { releaseCommandRefusals } from './release-command.ts'
 import { outdatedRefusals } from './required-features.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { useRefusals } from './use-checks.ts'
@@ -77,7 +77,7 @@ function invalidSettingRefusals(
   const { request, artifact } = input
   const messages = [
     ...variableRefusals(request, next),
-    ...releaseRefusals(next),
+    ...releaseCommandRefusals(next),
     ...keepRefusals(next.deployment, input.artifact?.manifest ?? {}),
     ...volumeRefusals(request, next, input),
     ...useRefusals(next.deployment, input),

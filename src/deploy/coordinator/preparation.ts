@@ -1,10 +1,16 @@
 import type { ArtifactFacts } from '../../bundles/index.ts'
-import type { Deployment, DeployPlan, DeployRequest, ReleaseDecision, VariableSet } from '../contract/deployment.ts'
+import type {
+  Deployment,
+  DeployPlan,
+  DeployRequest,
+  ReleaseCommandDecision,
+  VariableSet,
+} from '../contract/deployment.ts'
 import type { ContractOfBundle } from './known-contracts.ts'
 import type { DataHistory } from '../plan/data-history.ts'
 import type { PlanNode, ServicePlan } from '../plan/index.ts'
 import type { DescribedDeployment } from './check-variables.ts'
-import type { releaseRemarks } from './release-command.ts'
+import type { releaseCommandRemarks } from './release-command.ts'
 import type { sharedDataRemarks } from './shared-data.ts'
 import type { UseContext } from './use-checks.ts'
 import type { GroupCheck, VolumeContext } from './volume-checks.ts'
@@ -71,7 +77,7 @@ export interface Findings {
   compatibility: Compatibility
   featureRemarks: readonly Remarks[]
   clusterSecrets: ReturnType<typeof checkClusterSecrets>
-  release: ReturnType<typeof releaseRemarks> & { decision: ReleaseDecision | undefined }
+  release: ReturnType<typeof releaseCommandRemarks> & { decision: ReleaseCommandDecision | undefined }
   sharedData: ReturnType<typeof sharedDataRemarks>
 }
 

@@ -1,11 +1,11 @@
 import type { ArtifactFacts } from '../../bundles/index.ts'
 import { keepsOwnHome, undescribedValues } from '../../service/index.ts'
-import type { Deployment, DeployPlan, DeployRequest, ReleaseDecision } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest, ReleaseCommandDecision } from '../contract/deployment.ts'
 import { dataAgeOf, migratedDirectories } from '../plan/data-history.ts'
 import { changeTo, deploymentOf, planDeployment, type ServicePlan } from '../plan/index.ts'
 import { changesWithManifest, retainedVariableNotes, variableWarnings } from './check-variables.ts'
 import { hostnameWarnings, interruptedStartWarnings } from './container-checks.ts'
-import { decideRelease, releaseRemarks } from './release-command.ts'
+import { decideReleaseCommand, releaseCommandRemarks } from './release-command.ts'
 import { sharedDataRemarks } from './shared-data.ts'
 import { unusedOptions } from './unused-options.ts'
 import { relayWarnings } from './relay-checks.ts'
@@ -24,7 +24,7 @@ export interface PreparedDeployment {
   preview: DeployPlan
   /** The resulting deployment, valid only when there are no refusals. */
   deployment: Deployment
-  release?: ReleaseDecision | undefined
+  release?: ReleaseCommandDecision | undefined
 }
 
 const UNMOUNTED_VOLUME_NOTE =
@@ -109,7 +109,7 @@ function runChecks(input: PreparationInput, change: RequestedChange): Findings {
     compatibility,
     featureRemarks: features.flatMap((feature) => feature.check?.(featureInput, isDataRefused) ?? []),
     clusterSecrets: checkClusterSecrets(deployment, plan, input.clusterUseOf),
-    release: checkRelease(input, change),
+    release: checkReleaseCommand(input, change),
     sharedData: sharedDataRemarks({ ...input, before, next, placed: planned.nodes }),
   }
 }
@@ -139,13 +139,13 @@ function checkCompatibility(
   return { dataWarning: dataProblem, breakingChanges: [...useProblems, ...volumeProblems], abandonsVolumes }
 }
 
-function checkRelease(input: PreparationInput, { plan, before, next }: RequestedChange): Findings['release'] {
+function checkReleaseCommand(input: PreparationInput, { plan, before, next }: RequestedChange): Findings['release'] {
   const { request, plans } = input
   const { deployment } = next
   const neighbours = deployment.release ? plans.map((each) => deploymentOf(each)) : []
   const age = dataAgeOf(input.dataHistoryOf(deployment), deployment, migratedDirectories(deployment, neighbours))
-  const decision = decideRelease(request, before?.deployment, deployment, age)
-  return { ...releaseRemarks(request, plan, next, { decision, age }), decision }
+  const decision = decideReleaseCommand(request, before?.deployment, deployment, age)
+  return { ...releaseCommandRemarks(request, plan, next, { decision, age }), decision }
 }
 
 function listChanges(

@@ -1,15 +1,15 @@
 import { isWholeSite, type Manifest } from '../../service/index.ts'
-import type { Deployment, DeployPlan, DeployRequest, ReleaseDecision } from '../contract/deployment.ts'
+import type { Deployment, DeployPlan, DeployRequest, ReleaseCommandDecision } from '../contract/deployment.ts'
 import { isFromFile, settingTextOf } from '../contract/setting-text.ts'
 import { commitText } from '../contract/source.ts'
-import type { DataAge, ReleaseEvent, ReplacementEvent } from '../plan/data-history.ts'
-import { needsRelease, type ServicePlan } from '../plan/index.ts'
+import type { DataAge, ReleaseCommandEvent, ReplacementEvent } from '../plan/data-history.ts'
+import { needsReleaseCommand, type ServicePlan } from '../plan/index.ts'
 import type { DescribedDeployment } from './check-variables.ts'
 import { isSameProcess } from './next-deployment.ts'
-import { releaseStopReason } from './shared-data.ts'
+import { releaseCommandStopReason } from './shared-data.ts'
 
-/** Returns the release settings after a request. A command that was set explicitly is kept, and overrides the one in the manifest. */
-export function releaseSettings(
+/** Returns the release command's settings after a request. A command that was set explicitly is kept, and overrides the one in the manifest. */
+export function releaseCommandSettings(
   request: DeployRequest,
   base: Deployment | undefined,
   manifest: Manifest = {},
@@ -33,12 +33,12 @@ export function releaseSettings(
  * only repeats the command that ran last, because a variable may have named another database.
  * @returns undefined if the service has no command, or nothing that concerns it changes
  */
-export function decideRelease(
+export function decideReleaseCommand(
   request: DeployRequest,
   before: Deployment | undefined,
   next: Deployment,
   age: DataAge,
-): ReleaseDecision | undefined {
+): ReleaseCommandDecision | undefined {
   if (!next.release) return undefined
   if (request.plannedRelease) return request.plannedRelease
   if (request.repeatsRelease) return { runs: true, reason: 'requested' }
@@ -55,12 +55,15 @@ export function decideRelease(
   return age.kind === 'current' ? { runs: true, reason: 'repeat' } : { runs: false, reason: 'other-data' }
 }
 
-export function newerDataText({ service, commit, outcome }: ReleaseEvent): string {
+export function newerDataText({ service, commit, outcome }: ReleaseCommandEvent): string {
   const version = commit === undefined ? 'a later version' : `commit ${commitText({ commit })}`
   return `The data ${outcome === 'changed' ? 'was' : 'may have been'} migrated by ${version} of ${service}`
 }
 
-export function missingReleaseText(deployment: Deployment, { directory, restoredToMs }: ReplacementEvent): string {
+export function missingReleaseCommandText(
+  deployment: Deployment,
+  { directory, restoredToMs }: ReplacementEvent,
+): string {
   const { service, project = service } = deployment
   const release = `the release command of ${service}. ${howToRun(deployment)}`
   if (restoredToMs === undefined) return `The data of ${directory} comes from elsewhere, and may need ${release}`
@@ -73,8 +76,8 @@ function howToRun({ project, service }: Deployment): string {
 }
 
 /** Says why a change that replaces a service's instances leaves out its release command. */
-export function skippedReleaseText(deployment: Deployment, age: DataAge): string {
-  if (age.kind === 'older') return missingReleaseText(deployment, age.cause)
+export function skippedReleaseCommandText(deployment: Deployment, age: DataAge): string {
+  if (age.kind === 'older') return missingReleaseCommandText(deployment, age.cause)
 
   const { project, service } = deployment
   const cause = age.kind === 'newer' ? newerDataText(age.cause) : 'Other code may have migrated the data'
@@ -82,7 +85,7 @@ export function skippedReleaseText(deployment: Deployment, age: DataAge): string
   return `${cause}, so the release command does not run. To run it anyway: ${command}`
 }
 
-export function releaseRefusals({ deployment, manifest }: DescribedDeployment): string[] {
+export function releaseCommandRefusals({ deployment, manifest }: DescribedDeployment): string[] {
   const { release, job } = deployment
   const without = isFromFile({ deployment, manifest }) ? '"release: false"' : '--no-release'
   if (!release) return []
@@ -92,11 +95,11 @@ export function releaseRefusals({ deployment, manifest }: DescribedDeployment): 
 }
 
 /** Describes what a deploy does with the release command. */
-export function releaseRemarks(
+export function releaseCommandRemarks(
   request: DeployRequest,
   plan: ServicePlan | undefined,
   { deployment, manifest }: DescribedDeployment,
-  { decision, age }: { decision: ReleaseDecision | undefined; age: DataAge },
+  { decision, age }: { decision: ReleaseCommandDecision | undefined; age: DataAge },
 ): Required<Pick<DeployPlan, 'notes' | 'warnings'>> {
   const { release, isStopped } = deployment
   if (request.rollback) {
@@ -119,8 +122,8 @@ export function releaseRemarks(
             ],
     }
   }
-  if (!decision?.runs && !(plan && needsRelease(plan))) {
-    if (decision) return { notes: [], warnings: [skippedReleaseText(deployment, age)] }
+  if (!decision?.runs && !(plan && needsReleaseCommand(plan))) {
+    if (decision) return { notes: [], warnings: [skippedReleaseCommandText(deployment, age)] }
     const notes =
       request.release === undefined ? [] : ['The release command does not run, because no instance is replaced']
     return { notes, warnings: [] }
@@ -129,7 +132,7 @@ export function releaseRemarks(
   const overrides = manifest.release === undefined ? '' : ', overrides manifest.json'
   const source = isRetained ? ` (kept from an earlier deploy${overrides}; to remove it, use --no-release)` : ''
   const dataNodes = plan?.data?.map(({ nodeId }) => nodeId) ?? []
-  const stopReason = releaseStopReason({ deployment, manifest }, plan)
+  const stopReason = releaseCommandStopReason({ deployment, manifest }, plan)
   const stopNote = `${deployment.service} stops before its release command runs, because ${stopReason}. Requests wait meanwhile`
   return {
     notes: [

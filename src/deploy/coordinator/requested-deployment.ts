@@ -6,7 +6,7 @@ import { isFromSecret } from './check-variables.ts'
 import { startDefaults, withEngineLabel } from './container-checks.ts'
 import { applyChanges, isSameProcess, keptFrom, nextDeployment, withProcessGeneration } from './next-deployment.ts'
 import { withStartDefaults } from './production-defaults.ts'
-import { releaseSettings } from './release-command.ts'
+import { releaseCommandSettings } from './release-command.ts'
 import { withRequirements } from './required-features.ts'
 import { usesDataDirectory } from './shared-data.ts'
 import { hasPlaceholder } from './unused-options.ts'
@@ -121,7 +121,7 @@ function withDerivedSettings(
   if (manifest?.managedBucket)
     next.bucket = { ...manifest.managedBucket, form: manifest.container ? 'container' : 'program' }
 
-  next = { ...next, ...releaseSettings(request, keptFrom(request, base), manifest) }
+  next = { ...next, ...releaseCommandSettings(request, keptFrom(request, base), manifest) }
   next = withNetwork(next, base, manifest)
 
   if (next.project !== undefined && usesDataDirectory({ deployment: next, manifest: manifest ?? {} }))

@@ -263,7 +263,7 @@ export function rolloutStatus(plan: ServicePlan, reports?: StatusInput['reports'
     toVersion,
     state,
     reason,
-    ...(rollout.release && { release: releaseStatus(rollout.release) }),
+    ...(rollout.release && { release: releaseCommandStatus(rollout.release) }),
     ...(rollout.pages && { pages: rollout.pages }),
     ...(warnings.length > 0 && { warnings }),
     done,
@@ -282,7 +282,9 @@ export function rolloutStatus(plan: ServicePlan, reports?: StatusInput['reports'
   }
 }
 
-function releaseStatus(run: NonNullable<ServicePlan['rollout']['release']>): NonNullable<RolloutStatus['release']> {
+function releaseCommandStatus(
+  run: NonNullable<ServicePlan['rollout']['release']>,
+): NonNullable<RolloutStatus['release']> {
   const { id: _id, timeoutMs: _timeoutMs, pendingMs: _pendingMs, ...status } = run
   return status
 }

@@ -69,7 +69,7 @@ function orderNotes({ before, next, placed, plans }: Change): string[] {
 }
 
 /** Explains why the running version stops before the release command, which gets the same volumes, data directory and home. */
-export function releaseStopReason(next: DescribedDeployment, plan: ServicePlan | undefined): string | undefined {
+export function releaseCommandStopReason(next: DescribedDeployment, plan: ServicePlan | undefined): string | undefined {
   if (!plan || plan.nodes.length === 0) return undefined
 
   const volumes = Object.keys(next.deployment.volumes ?? {})

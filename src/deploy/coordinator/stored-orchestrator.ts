@@ -5,7 +5,7 @@ import type { UnusedDataAdmin } from '../../data/contract/unused-data.ts'
 import type { Deployment, DeploymentStatus, DeployRequest, MoveRequest, RolloutStatus } from '../contract/deployment.ts'
 import { targetOf } from '../contract/operation.ts'
 import type { Orchestrator } from '../contract/orchestrator.ts'
-import { releaseEventOf } from '../plan/data-history.ts'
+import { releaseCommandEventOf } from '../plan/data-history.ts'
 import { changeTo, deploymentOf, dueNow, isContainer, isJobRunning, type ServicePlan } from '../plan/index.ts'
 import { withKeptMounts } from '../plan/kept-paths.ts'
 import { groupPlans } from '../plan/move-group.ts'
@@ -22,7 +22,7 @@ import { databaseNamedBy } from './undo/service-values.ts'
 import { type PreparedRollback, prepareRollback, secretVersionsOf } from './rollback.ts'
 import type { ServiceMover } from './service-mover.ts'
 import { rolloutStatus } from './service-status.ts'
-import { releaseStopReason } from './shared-data.ts'
+import { releaseCommandStopReason } from './shared-data.ts'
 import { singletonRefusal } from './singleton-refusal.ts'
 import { checkGroup } from './volume-checks.ts'
 import { type DeployRights, limitsOf } from '../contract/rights.ts'
@@ -123,7 +123,7 @@ export class StoredOrchestrator
       const { preview, deployment, release } = this.#preview.prepare(request, by, contracts)
       refuse(preview)
       for (const feature of this.#needs.features) await feature.beforeDeploy?.({ request, deployment, preview })
-      if (release?.runs && release.reason !== 'repeat') await this.#logRelease(deployment, operation)
+      if (release?.runs && release.reason !== 'repeat') await this.#logReleaseCommand(deployment, operation)
       const status = await this.#change(deployment, {
         release: request.rollback ? 'skip' : release?.runs ? 'run' : undefined,
         regroup: request,
@@ -136,9 +136,12 @@ export class StoredOrchestrator
   }
 
   /** The log is written first: a command that ran without an entry would let older code run over its changes. */
-  #logRelease(deployment: Deployment, operation: number): Promise<void> {
-    const { state, releaseLog } = this.#needs
-    return releaseLog.add(targetOf(deployment), releaseEventOf(deployment, state.deployments(), operation))
+  #logReleaseCommand(deployment: Deployment, operation: number): Promise<void> {
+    const { state, releaseCommandLog } = this.#needs
+    return releaseCommandLog.add(
+      targetOf(deployment),
+      releaseCommandEventOf(deployment, state.deployments(), operation),
+    )
   }
 
   scale(service: string, count: number | 'every', by: string): Promise<RolloutStatus> {
@@ -294,12 +297,14 @@ export class StoredOrchestrator
         reason: `secret ${outdated.join(', ')} updated`,
       }
     }
-    return this.#vary(service, by, renewed, { release: this.#repeatsRelease(service, names) ? 'run' : undefined })
+    return this.#vary(service, by, renewed, {
+      release: this.#repeatsReleaseCommand(service, names) ? 'run' : undefined,
+    })
   }
 
   /** A new password needs no migration, but another database does. */
-  #repeatsRelease(service: string, names: readonly string[]): boolean {
-    const { state, secrets, releaseLog } = this.#needs
+  #repeatsReleaseCommand(service: string, names: readonly string[]): boolean {
+    const { state, secrets, releaseCommandLog } = this.#needs
     const deployment = deploymentOf(this.#known(service))
     const isOtherDatabase = (name: string): boolean => {
       const previous = databaseNamedBy(secrets.value(name, deployment.secretVersions?.[name] ?? 0))
@@ -308,7 +313,7 @@ export class StoredOrchestrator
     if (!this.outdatedSecrets(service, names).some(isOtherDatabase)) return false
 
     const deployments = state.deployments()
-    const dataHistory = releaseLog.historyOf(targetOf(deployment))
+    const dataHistory = releaseCommandLog.historyOf(targetOf(deployment))
     return dataAgeIn({ deployments, dataHistory }, deployment).kind === 'current'
   }
 
@@ -364,17 +369,18 @@ export class StoredOrchestrator
     if (deployment.bucket && !state.plan(service))
       changed.bucketLayout = rememberedLayout(deployment, state.directories())
     if (regroup?.dataNode !== undefined) changed.data ??= [{ nodeId: regroup.dataNode, instances: 1 }]
-    if (changed.rollout.release && this.#sharesFilesWithRelease(deployment)) changed.rollout.stopsForRelease = true
+    if (changed.rollout.release && this.#sharesFilesWithReleaseCommand(deployment))
+      changed.rollout.stopsForRelease = true
     if (options.skipsPageCheck) changed.rollout.skipsPageCheck = true
     const plan = runsJob && changed.job ? { ...changed, job: dueNow(changed.job, clock.wallMs()) } : changed
     this.#sizeLimit.checkChange(plan, `Service ${service} was not changed`)
     return plan
   }
 
-  #sharesFilesWithRelease(deployment: Deployment): boolean {
+  #sharesFilesWithReleaseCommand(deployment: Deployment): boolean {
     const { artifacts, state } = this.#needs
     const manifest = withKeptMounts(artifacts.get(deployment.artifact)?.manifest ?? {}, deployment)
-    return releaseStopReason({ deployment, manifest }, state.plan(deployment.service)) !== undefined
+    return releaseCommandStopReason({ deployment, manifest }, state.plan(deployment.service)) !== undefined
   }
 
   async #save(plan: ServicePlan): Promise<RolloutStatus> {

@@ -35,7 +35,7 @@ export function commandNode(
  * Chooses the node for a release command: one with the service's data, or else one that will run the new version.
  * @param targets the nodes on which the new version is placed
  */
-export function releaseNode(
+export function releaseCommandNode(
   plan: ServicePlan,
   targets: readonly NodeId[],
   nodes: readonly PlanNode[],

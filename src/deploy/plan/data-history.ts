@@ -6,7 +6,7 @@ import { neededBy } from './dependencies.ts'
 /* Says how a service's code relates to its data. See docs/adr/0074-one-state.md. */
 
 /** What the databases of a release command have shown. */
-export type ReleaseOutcome = 'changed' | 'unchanged'
+export type ReleaseCommandOutcome = 'changed' | 'unchanged'
 
 /** How many rows a database's tables and statements had written when a release command ended. */
 export interface WriteCounts {
@@ -15,7 +15,7 @@ export interface WriteCounts {
 }
 
 /** A release command has begun on data to which it was new. */
-export interface ReleaseEvent {
+export interface ReleaseCommandEvent {
   kind: 'release'
   /** The commands of one operation belong together, so none of them is newer than another. */
   operation: number
@@ -30,7 +30,7 @@ export interface ReleaseEvent {
   /** A command that has failed or was interrupted may still have changed the data. */
   hasSucceeded?: boolean
   /** Absent if it is unknown. */
-  outcome?: ReleaseOutcome | undefined
+  outcome?: ReleaseCommandOutcome | undefined
 }
 
 /** A restore or an import has replaced a data directory. */
@@ -43,7 +43,7 @@ export interface ReplacementEvent {
   restoredToMs?: number | undefined
 }
 
-export type DataEvent = ReleaseEvent | ReplacementEvent
+export type DataEvent = ReleaseCommandEvent | ReplacementEvent
 
 /** What has happened to the data of a project, or of a service without one. Oldest first. */
 export type DataHistory = readonly DataEvent[]
@@ -53,7 +53,7 @@ export type DataAge =
   | { kind: 'current' }
   /** The data was replaced with some on which this code's command has not run, or may not have. */
   | { kind: 'older'; cause: ReplacementEvent }
-  | { kind: 'newer'; cause: ReleaseEvent }
+  | { kind: 'newer'; cause: ReleaseCommandEvent }
   /** A later command may have changed some of the data, or the history does not reach back to this code. */
   | { kind: 'unknown' }
 
@@ -85,11 +85,11 @@ export function dataAgeOf(all: DataHistory, deployment: Deployment, directories:
   const history = all.filter(
     (event) => event.kind !== 'release' || event.outcome !== 'unchanged' || event.code === codeOf(deployment),
   )
-  const releases = history.filter((event) => event.kind === 'release')
-  const attempts = releases.filter(({ code }) => code === codeOf(deployment))
+  const runs = history.filter((event) => event.kind === 'release')
+  const attempts = runs.filter(({ code }) => code === codeOf(deployment))
   // Migration tools reject newer data, which is then still newer.
   const own = attempts.findLast(({ hasSucceeded }) => hasSucceeded) ?? attempts.at(-1)
-  const later = releases.slice(own ? releases.indexOf(own) + 1 : 0).filter((event) => !attempts.includes(event))
+  const later = runs.slice(own ? runs.indexOf(own) + 1 : 0).filter((event) => !attempts.includes(event))
   const related = later.filter(
     (event) => event.operation !== own?.operation && mayShareData(event, deployment, directories),
   )
@@ -102,7 +102,7 @@ export function dataAgeOf(all: DataHistory, deployment: Deployment, directories:
     const replacement = history.findLast((event) => isReplacementOf(directory, event))
     if (!replacement) continue
 
-    const applied = releasesIn(history, directory).filter((event) => isSameApp(event, deployment))
+    const applied = releaseCommandsIn(history, directory).filter((event) => isSameApp(event, deployment))
     successors = successors.filter((event) => applied.includes(event))
     const completed = applied.filter(({ hasSucceeded }) => hasSucceeded)
     const last = completed.findLast(({ service }) => service === deployment.service) ?? completed.at(-1)
@@ -122,9 +122,9 @@ function firstRunOf(history: DataHistory, code: string): number {
   return history.findIndex((event) => event.kind === 'release' && event.code === code)
 }
 
-/** Returns the releases whose changes a directory still has: a restore takes back those after the time of its backup. */
-function releasesIn(history: DataHistory, directory: string): ReleaseEvent[] {
-  const found: ReleaseEvent[] = []
+/** Returns the release commands whose changes a directory still has: a restore takes back those after the time of its backup. */
+function releaseCommandsIn(history: DataHistory, directory: string): ReleaseCommandEvent[] {
+  const found: ReleaseCommandEvent[] = []
   let untilMs = Infinity
   for (const event of history.toReversed()) {
     if (event.atMs >= untilMs) continue
@@ -139,22 +139,22 @@ function isReplacementOf(directory: string, event: DataEvent): event is Replacem
 }
 
 /** A renamed service, or the worker of a web app, has another name but the same command. */
-function isSameApp(event: ReleaseEvent, { service, release }: Deployment): boolean {
+function isSameApp(event: ReleaseCommandEvent, { service, release }: Deployment): boolean {
   return event.service === service || event.command === release?.command
 }
 
 /** A service that has only its own directory probably uses an external database, which any other may use too. */
-function mayShareData(event: ReleaseEvent, { service }: Deployment, directories: readonly string[]): boolean {
+function mayShareData(event: ReleaseCommandEvent, { service }: Deployment, directories: readonly string[]): boolean {
   if (event.service === service || event.directories.length === 1 || directories.length === 1) return true
   return event.directories.some((directory) => directories.includes(directory))
 }
 
 /** Describes the run of a deployment's release command. */
-export function releaseEventOf(
+export function releaseCommandEventOf(
   deployment: Deployment,
   project: readonly Deployment[],
   operation: number,
-): ReleaseEvent {
+): ReleaseCommandEvent {
   return {
     kind: 'release',
     operation,

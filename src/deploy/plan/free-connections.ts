@@ -18,19 +18,19 @@ export interface ConnectionUse {
 export interface DatabaseEvidence {
   connections: readonly ConnectionUse[] | 'pending'
   /** Set if a run of the release command makes other sessions queue behind it. It is not killed while it cleans up. */
-  blockedRelease?: { id: string; reason: string; isCleaningUp: boolean }
+  blockedReleaseCommand?: { id: string; reason: string; isCleaningUp: boolean }
 }
 
 /** A failure of the new version, or of its release command. */
 export interface RolloutFailure {
   reason: string
-  releaseOutput?: readonly string[]
+  releaseCommandOutput?: readonly string[]
 }
 
 /** Returns the database for whose connections the running version must stop. */
 export function databaseToFree(failure: RolloutFailure, uses: readonly ConnectionUse[]): string | undefined {
   // A release command that has failed for another reason must not run twice.
-  if (failure.releaseOutput && !wasRefused(failure)) return undefined
+  if (failure.releaseCommandOutput && !wasRefused(failure)) return undefined
 
   // If the running version would fit twice, the new one is at fault. A much larger client would take whatever is freed.
   const wouldHelp = ({ own, free, other }: ConnectionUse): boolean => own > free && 3 * own >= (other?.count ?? 0)
@@ -53,7 +53,7 @@ export function isStoppedFirst({ stopFirst, state, isReturning, to }: Rollout, g
   return stopFirst !== undefined && !stopFirst.isResumed && state === 'running' && !isReturning && generation !== to
 }
 
-/** Whether requests wait for a generation: while a rollout keeps it stopped, and while it starts again after a failed release. */
+/** Whether requests wait for a generation: while a rollout keeps it stopped, and while it starts again after a failed release command. */
 export function isAwaited(rollout: Rollout, generation: number): boolean {
   const { stopFirst, stopsForRelease, state, isReturning } = rollout
   const returns = stopsForRelease === true && stopFirst !== undefined && state === 'running' && isReturning
@@ -82,6 +82,6 @@ function suspects(failure: RolloutFailure, uses: readonly ConnectionUse[]): read
   return wasRefused(failure) ? uses : uses.filter(({ free }) => free === 0)
 }
 
-function wasRefused({ reason, releaseOutput = [] }: RolloutFailure): boolean {
-  return [reason, ...releaseOutput].some((line) => NO_CONNECTION.test(line))
+function wasRefused({ reason, releaseCommandOutput = [] }: RolloutFailure): boolean {
+  return [reason, ...releaseCommandOutput].some((line) => NO_CONNECTION.test(line))
 }

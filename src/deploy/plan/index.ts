@@ -11,7 +11,7 @@ export {
   deploymentOf,
   idleAssignment,
   lastGood,
-  needsRelease,
+  needsReleaseCommand,
   placedInstances,
   type ServicePlan,
 } from './service-plan.ts'

@@ -114,18 +114,18 @@ export function keepRefusals({ keep = [] }: Deployment, manifest: Manifest): str
   return keep.flatMap((kept) => {
     const { path, volume, isFolder } = kept
     const fact = `${path} is kept in the volume ${volume}`
-    const release = `"keep: { ${path}: false }"`
+    const optOut = `"keep: { ${path}: false }"`
 
     const isOfOtherForm = manifest.container ? isFolder && !path.startsWith('/') : path.startsWith('/')
     if (isOfOtherForm)
-      return `${fact}, but a ${manifest.container ? 'container' : 'program'} has other paths: set ${release}, and list that volume with its new path`
+      return `${fact}, but a ${manifest.container ? 'container' : 'program'} has other paths: set ${optOut}, and list that volume with its new path`
 
     if (!isFolder && Object.values(manifest.serve ?? {}).includes(volume))
       return `${fact}, which "serve" makes public: give the file a volume of its own`
 
     const rival = stored.find((other) => other !== kept && conflicts(kept, other))
     if (!rival) return []
-    return `${fact}, which conflicts with the volume ${rival.volume} at ${rival.path}: remove that entry, or give up the kept path with ${release}`
+    return `${fact}, which conflicts with the volume ${rival.volume} at ${rival.path}: remove that entry, or give up the kept path with ${optOut}`
   })
 }
 

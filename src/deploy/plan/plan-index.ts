@@ -3,7 +3,7 @@ import type { Deployment } from '../contract/deployment.ts'
 import type { Assignment } from '../model.ts'
 import { isAwaited } from './free-connections.ts'
 import { type Groups, groupsOf } from './groups.ts'
-import { isReleasing } from './release.ts'
+import { isReleaseCommandActive } from './release-command-run.ts'
 import { assignmentOf, deploymentOf, type PlannedNode, runningStandbys, type ServicePlan } from './service-plan.ts'
 
 /** What a reconciliation pass needs to know about all plans together. It depends only on their stored fields, not on measured durations. */
@@ -47,7 +47,7 @@ export function indexPlans(plans: readonly ServicePlan[]): PlanIndex {
     }
     const { move, rollout, data = [], deployments } = plan
     if (move) for (const nodeId of [move.from, move.to]) assign(nodeId)
-    if (isReleasing(rollout.release) && rollout.release.nodeId !== undefined) assign(rollout.release.nodeId)
+    if (isReleaseCommandActive(rollout.release) && rollout.release.nodeId !== undefined) assign(rollout.release.nodeId)
     for (const { nodeId } of data) holders.add(nodeId)
     const isHeld = plan.hold && !jobs.has(plan.service) && !deploymentOf(plan).isStopped
     const paused = isHeld ? data : plan.nodes.filter(({ generation }) => isAwaited(rollout, generation))

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import type { AssignmentReport, PlanReport } from '../model.ts'
-import { releaseNode } from './command-node.ts'
+import { releaseCommandNode } from './command-node.ts'
 import { type LostDataAdvice, usesNodeFolders, withBestRemedy } from './data-problem.ts'
 import { type Presence, unmetDependency } from './dependencies.ts'
 import type { DatabaseEvidence } from './free-connections.ts'
@@ -198,7 +198,7 @@ function rolloutPass(before: ServicePlan, at: Place, facts: NodeFacts, elapsedMs
     report: (nodeId) => facts.report(nodeId, service),
     planFailure: (nodeId) => facts.present(nodeId)?.planFailure,
     heldBy: at.heldBy,
-    releaseNode: () => releaseNode(before, [...at.nodes.keys()], facts.input.nodes),
+    releaseCommandNode: () => releaseCommandNode(before, [...at.nodes.keys()], facts.input.nodes),
   })
   const plan = step.rollout === before.rollout ? before : withRollout(before, step.rollout)
   const nodes = plannedNodes(plan, at, facts)

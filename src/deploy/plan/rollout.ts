@@ -1,6 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Deployment, RolloutNodeState, RolloutState, UpdateStrategy } from '../contract/deployment.ts'
-import type { ReleaseRun } from './release.ts'
+import type { ReleaseCommandRun } from './release-command-run.ts'
 import type { NodePageReport, PageReport } from '../../base/services/pages.ts'
 
 /** One node's progress in a rollout. */
@@ -71,7 +71,7 @@ export interface Rollout {
   /** How long the rollout has been blocked from starting; absent once it has started. */
   heldMs?: number
   /** The release command, which must succeed before any node gets the new generation. */
-  release?: ReleaseRun
+  release?: ReleaseCommandRun
   /** Set if the release command can write to the same files as the previous version, which therefore stops before it runs. */
   stopsForRelease?: true
   /** Set once the previous version has been told to stop, for the release command or to free its connections for a second attempt. */

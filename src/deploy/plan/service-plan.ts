@@ -8,7 +8,7 @@ import { isPinnedToData } from './data-problem.ts'
 import { isStoppedFirst } from './free-connections.ts'
 import { beginJob, isJobFinished, type JobPlan } from './job.ts'
 import type { PlacementInput } from './place.ts'
-import { beginRelease, isReleasing, type ReleaseRun } from './release.ts'
+import { beginReleaseCommand, isReleaseCommandActive, type ReleaseCommandRun } from './release-command-run.ts'
 import { beginRollout, immediateRollout, isKeptStopped, type Rollout } from './rollout.ts'
 import { cancelRollout } from './step-rollout.ts'
 import { type BucketLayout, layoutFor } from '../../buckets/contract/layout.ts'
@@ -111,9 +111,9 @@ export function changeTo(
   wallMs: number,
   release?: 'run' | 'skip',
 ): ServicePlan {
-  const releaseRun = releaseFor(plan, deployment, wallMs, release)
+  const commandRun = releaseCommandFor(plan, deployment, wallMs, release)
   const rollout = rolloutTo(plan, deployment, wallMs)
-  if (releaseRun) rollout.release = releaseRun
+  if (commandRun) rollout.release = commandRun
   if (release === 'skip') rollout.isRollback = true
 
   const changed: ServicePlan = {
@@ -162,23 +162,23 @@ function retainedState(plan: ServicePlan | undefined): Partial<ServicePlan> {
 }
 
 /** Whether the desired version has a release command that has not succeeded yet. */
-export function needsRelease({ rollout, generation }: ServicePlan): boolean {
+export function needsReleaseCommand({ rollout, generation }: ServicePlan): boolean {
   return rollout.release !== undefined && rollout.release.state !== 'succeeded' && generation === rollout.to
 }
 
 /** Carries an unfinished release command over to the next generation, so that scaling or restarting cannot start the new version without it. */
-function releaseFor(
+function releaseCommandFor(
   plan: ServicePlan | undefined,
   deployment: Deployment,
   wallMs: number,
   release: 'run' | 'skip' | undefined,
-): ReleaseRun | undefined {
+): ReleaseCommandRun | undefined {
   if (!deployment.release || release === 'skip') return undefined
-  if (release === 'run') return beginRelease(deployment, wallMs)
-  if (!plan || !needsRelease(plan)) return undefined
+  if (release === 'run') return beginReleaseCommand(deployment, wallMs)
+  if (!plan || !needsReleaseCommand(plan)) return undefined
   const { release: run } = plan.rollout
   // Stopping the service kills the command, which then runs again when the service is started.
-  return isReleasing(run) && !deployment.isStopped ? run : beginRelease(deployment, wallMs)
+  return isReleaseCommandActive(run) && !deployment.isStopped ? run : beginReleaseCommand(deployment, wallMs)
 }
 
 /**
@@ -217,8 +217,8 @@ export function placedInstances(plans: readonly ServicePlan[]): PlacementInput['
     }
     const places = data.length > 0 ? new Map(data.map((place) => [place.nodeId, place])) : undefined
     // A first version starts where its release command runs, because the command may create data there.
-    const releaseNode = rollout.state === 'running' ? rollout.release?.nodeId : undefined
-    const first = releaseNode === undefined ? [] : [{ nodeId: releaseNode, instances: 1 }]
+    const releaseCommandNode = rollout.state === 'running' ? rollout.release?.nodeId : undefined
+    const first = releaseCommandNode === undefined ? [] : [{ nodeId: releaseCommandNode, instances: 1 }]
     // A service that has just been given a volume may still run on another node.
     const isAway = places && deploymentOf(plan).volumes && !nodes.some(({ nodeId }) => places.has(nodeId))
     const placed: readonly Omit<PlannedNode, 'generation'>[] =
@@ -255,7 +255,7 @@ export function assignmentOf(
   const { service, move } = plan
   const isMoving = move !== undefined && (move.from === nodeId || move.to === nodeId)
   const { release: run } = plan.rollout
-  const releases = isReleasing(run) && run.nodeId === nodeId
+  const runsCommand = isReleaseCommandActive(run) && run.nodeId === nodeId
   const { generation, instances, runId } = planned ?? { generation: plan.generation, instances: 0 }
   const dataOf = dataOfNode(plan, nodeId)
   return {
@@ -268,7 +268,7 @@ export function assignmentOf(
     ...(plan.bucketLayout && { bucketLayout: plan.bucketLayout }),
     ...(dataOf !== undefined && { dataOf }),
     ...(runId !== undefined && { run: { id: runId } }),
-    ...(releases && { release: { id: run.id, deployment: deploymentOf(plan) } }),
+    ...(runsCommand && { release: { id: run.id, deployment: deploymentOf(plan) } }),
   }
 }
 

@@ -4,7 +4,14 @@ import type { AssignmentReport } from '../model.ts'
 import type { RolloutState } from '../contract/deployment.ts'
 import { type DatabaseEvidence, databaseToFree, type RolloutFailure, withConnectionAdvice } from './free-connections.ts'
 import { type InstanceHealth, healthOf, healthyCount, mayRetry, restartCount } from './instance-health.ts'
-import { beginRelease, isReleasing, releaseDueMs, type ReleaseInput, releaseText, stepRelease } from './release.ts'
+import {
+  beginReleaseCommand,
+  isReleaseCommandActive,
+  releaseCommandDueMs,
+  type ReleaseCommandInput,
+  releaseCommandText,
+  stepReleaseCommand,
+} from './release-command-run.ts'
 import { type Rollout, type RolloutNode, startsAlone, waitingNode } from './rollout.ts'
 import { mergePages, type NodePageReport } from '../../base/services/pages.ts'
 
@@ -23,7 +30,7 @@ const RESUME_AFTER_MS = 15_000
 /** Every program fails its first health checks. Their errors are shown only once a start takes longer than this. */
 const USUAL_START_MS = 10_000
 
-export interface RolloutInput extends ReleaseInput {
+export interface RolloutInput extends ReleaseCommandInput {
   service: string
   databases: DatabaseEvidence | undefined
   /** Time since the previous step. */
@@ -77,10 +84,11 @@ export function cancelRollout(rollout: Rollout, reason: string, wallMs: number):
 function rollBack(rollout: Rollout, reason: string, isBad: boolean, wallMs: number): void {
   rollout.reason = reason
   // Without an earlier generation, a version whose release command has not succeeded must stay stopped.
-  const isUnreleased = rollout.release !== undefined && rollout.release.state !== 'succeeded'
-  rollout.isBad = isBad || isUnreleased
+  const lacksReleaseCommand = rollout.release !== undefined && rollout.release.state !== 'succeeded'
+  rollout.isBad = isBad || lacksReleaseCommand
   delete rollout.heldMs
-  if (isReleasing(rollout.release)) rollout.release = { ...rollout.release, state: 'failed', reason: 'was cancelled' }
+  if (isReleaseCommandActive(rollout.release))
+    rollout.release = { ...rollout.release, state: 'failed', reason: 'was cancelled' }
   if (rollout.from === undefined) end(rollout, 'failed', wallMs)
   else rollout.isReturning = true
 }
@@ -116,8 +124,8 @@ class Step {
   #advance(): void {
     const rollout = this.#rollout
     if (this.#isHeld()) return
-    if (this.#mustStopForRelease()) this.#stopPrevious(undefined)
-    if (this.#awaitsStop() || this.#awaitsRelease()) return
+    if (this.#mustStopForReleaseCommand()) this.#stopPrevious(undefined)
+    if (this.#awaitsStop() || this.#awaitsReleaseCommand()) return
     const failure = this.#watch()
     if (failure !== undefined) {
       // If no process was restarted, the failure cannot be blamed on the new version.
@@ -167,35 +175,35 @@ class Step {
   }
 
   /** The previous version keeps serving for as long as no node could run the command. */
-  #mustStopForRelease(): boolean {
+  #mustStopForReleaseCommand(): boolean {
     const { stopsForRelease, stopFirst, release, from, nodes } = this.#rollout
-    if (!stopsForRelease || stopFirst || from === undefined || !isReleasing(release)) return false
+    if (!stopsForRelease || stopFirst || from === undefined || !isReleaseCommandActive(release)) return false
 
     const isRunning = nodes.some(({ generation }) => generation !== undefined)
-    return isRunning && (release.nodeId !== undefined || 'nodeId' in this.#input.releaseNode())
+    return isRunning && (release.nodeId !== undefined || 'nodeId' in this.#input.releaseCommandNode())
   }
 
   /** Advances the release command. @returns whether it has not succeeded */
-  #awaitsRelease(): boolean {
+  #awaitsReleaseCommand(): boolean {
     const rollout = this.#rollout
-    if (!isReleasing(rollout.release)) return false
+    if (!isReleaseCommandActive(rollout.release)) return false
     const before = rollout.release
-    const release = stepRelease(before, this.#input)
+    const release = stepReleaseCommand(before, this.#input)
     rollout.release = release
 
     // A command may ignore that its statement was cancelled, and exit with 0.
-    const blocked = this.#input.databases?.blockedRelease
+    const blocked = this.#input.databases?.blockedReleaseCommand
     const isStopped = blocked?.id === release.id && !(blocked.isCleaningUp && release.state === 'running')
     if (release.state === 'succeeded' && !isStopped) return false
 
     if (isStopped) {
       rollout.release = { ...release, state: 'failed', reason: blocked.reason }
-      rollBack(rollout, releaseText(rollout.release), true, this.#input.wallMs)
+      rollBack(rollout, releaseCommandText(rollout.release), true, this.#input.wallMs)
     } else if (release.state === 'failed') {
-      this.#fail({ reason: releaseText(release), releaseOutput: release.output?.lines ?? [] }, true)
+      this.#fail({ reason: releaseCommandText(release), releaseCommandOutput: release.output?.lines ?? [] }, true)
       if (this.#awaitsDatabases) rollout.release = before
     } else {
-      rollout.reason = releaseText(release)
+      rollout.reason = releaseCommandText(release)
       if (rollout.stopFirst?.database !== undefined && release.pendingMs >= RESUME_AFTER_MS)
         rollout.stopFirst.isResumed = true
       this.#coverLost()
@@ -232,7 +240,7 @@ class Step {
     rollout.nodes = nodes.map(({ nodeId }) => ({ ...waitingNode(nodeId, from), isTouched: true }))
 
     if (release?.state === 'failed')
-      rollout.release = beginRelease({ generation: to, releaseTimeoutMs: release.timeoutMs }, this.#input.wallMs)
+      rollout.release = beginReleaseCommand({ generation: to, releaseTimeoutMs: release.timeoutMs }, this.#input.wallMs)
   }
 
   /** Whether instances that must stop first are still there. */
@@ -542,8 +550,8 @@ class Step {
     const { state, heldMs, nodes, deadlineMs, release, stopFirst } = this.#rollout
     if (state !== 'running' || this.#awaitsDatabases) return undefined
     const dueMs = heldMs === undefined ? [] : [this.#heldMsMax() - heldMs]
-    if (heldMs === undefined && isReleasing(release)) dueMs.push(releaseDueMs(release))
-    if (isReleasing(release) && stopFirst?.database !== undefined && !stopFirst.isResumed)
+    if (heldMs === undefined && isReleaseCommandActive(release)) dueMs.push(releaseCommandDueMs(release))
+    if (isReleaseCommandActive(release) && stopFirst?.database !== undefined && !stopFirst.isResumed)
       dueMs.push(RESUME_AFTER_MS - release.pendingMs)
     if (this.#rollout.from === undefined && nodes.some((node) => node.state === 'waiting'))
       dueMs.push(...nodes.filter(holdsFetchSlot).map(({ fetchingMs }) => FETCH_SLOT_MS - fetchingMs))

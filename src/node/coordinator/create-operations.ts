@@ -41,14 +41,17 @@ import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 import { KeepOperations } from '../../deploy/coordinator/written/keep-operation.ts'
 import type { VolumeImporting } from '../../buckets/contract/volume-import.ts'
 import { VolumeImports, type VolumeImportsNeeds } from '../../buckets/coordinator/volume-imports.ts'
-import { beginReleaseCheck, type ReleaseCheckNeeds } from '../../databases/coordinator/release-checks.ts'
+import {
+  beginReleaseCommandCheck,
+  type ReleaseCommandCheckNeeds,
+} from '../../databases/coordinator/release-command-checks.ts'
 
 export interface OperationsNeeds
   extends Omit<OperationRunnerNeeds, 'holds' | 'serviceRules' | 'describe' | 'restoreCommands' | 'withChecks'>,
     Pick<VolumeImportsNeeds, 'random' | 'calls' | 'identity'>,
-    Pick<ReleaseCheckNeeds, 'activity'>,
+    Pick<ReleaseCommandCheckNeeds, 'activity'>,
     Pick<DataStepNeeds, 'mover' | 'unusedData'>,
-    Pick<ServiceStepNeeds, 'artifacts' | 'releaseLog'> {
+    Pick<ServiceStepNeeds, 'artifacts' | 'releaseCommandLog'> {
   partialChanges: PartialChanges
   orchestrator: StoredOrchestrator
   records: ProjectStore
@@ -95,8 +98,8 @@ export function createOperations(needs: OperationsNeeds): {
   const imports = new Imports({ ...needs, runner, changes })
   const rollouts: RolloutHooks = {
     requestOf: withBuiltBundle,
-    beforeRelease: (project, context) => backups.beginPeriods(project, context),
-    beginReleaseCheck: (service, options) => beginReleaseCheck(needs, service, options),
+    beforeReleaseCommand: (project, context) => backups.beginPeriods(project, context),
+    beginReleaseCommandCheck: (service, options) => beginReleaseCommandCheck(needs, service, options),
     afterRollout: async (service, context) =>
       (await afterBucketRollout(needs, service, context)) ?? afterDatabaseRollout(needs, service, context),
   }
@@ -132,7 +135,7 @@ export function createOperations(needs: OperationsNeeds): {
       schedule: { run: (step, context) => backups.schedule(step, context) },
       import: { run: (step, context) => imports.run(step, context) },
     },
-    rules: { restore: restoreRules(needs.state, needs.releaseLog), upgrade: upgradeRules },
+    rules: { restore: restoreRules(needs.state, needs.releaseCommandLog), upgrade: upgradeRules },
   })
   runner.register(needs.upgrades)
   runner.register(backups.handlers)

@@ -259,7 +259,7 @@ export function createDeployCoordinator(
   const orchestrator = new StoredOrchestrator({
     members,
     isUnlistedAccount: needs.isUnlistedAccount,
-    releaseLog: records.releaseLog,
+    releaseCommandLog: records.releaseCommandLog,
     limitChecks,
     variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
     features: [
@@ -331,7 +331,7 @@ export function createDeployCoordinator(
     calls: needs.calls,
     identity,
     partialChanges,
-    releaseLog: records.releaseLog,
+    releaseCommandLog: records.releaseCommandLog,
     activity: (): ClusterDatabases['activity'] => databases.activity,
     features,
     mover,

@@ -4,7 +4,7 @@ import { LOGIN_SECRET } from '../../builds/registry/registry-login.ts'
 import { systemClock as clock } from '../../platform/index.ts'
 import { askRegistry } from '../../updates/coordinator/ask-registry.ts'
 import { ClusterUpdates, type UpdateNeeds } from '../../updates/coordinator/cluster-updates.ts'
-import { lookUpNodeReleases } from '../../updates/coordinator/node-releases.ts'
+import { lookUpNodejsVersions } from '../../updates/coordinator/nodejs-versions.ts'
 import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 import type { Orchestration } from './orchestration.ts'
@@ -32,7 +32,7 @@ export function createUpdates(
     loginsOf: (project) => pushVariables(project, false).values[LOGIN_SECRET],
     dockerUpdateOf: (nodeId) => coordinator.metrics.dockerUpdateOf(nodeId),
     askRegistry: (question, signal) => askRegistry({ clock, external }, question, signal),
-    lookUpNodeReleases: (signal) => lookUpNodeReleases(directory, signal),
+    lookUpNodejsVersions: (signal) => lookUpNodejsVersions(directory, signal),
   }
   return new ClusterUpdates(needs, { isWeekly: config.checksForUpdates && !development })
 }

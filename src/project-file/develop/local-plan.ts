@@ -22,7 +22,7 @@ export interface LocalPlanOptions extends LocalMachine {
   folder: string
   canMount: boolean
   /** See `SourceLink.attempt`. */
-  attemptOf: (service: string, hasRelease: boolean) => number
+  attemptOf: (service: string, hasReleaseCommand: boolean) => number
 }
 
 export interface LocalMember {
@@ -70,7 +70,7 @@ export async function readLocalPlan(cli: CliContext, session: Session, options: 
 
     const { folder, path, line } = local.source
     return async (output, packOptions) => {
-      const attemptOf = (hasRelease: boolean): number => options.attemptOf(packOptions.name, hasRelease)
+      const attemptOf = (hasReleaseCommand: boolean): number => options.attemptOf(packOptions.name, hasReleaseCommand)
       const packed = await packDevBundle({ folder, path, line, attemptOf }, output, packOptions)
       local.manifest = packed.manifest.manifest
       return packed

@@ -194,7 +194,7 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
     draft.comment = notes[0]?.replace(/ \(override .*/, '')
     drafts.push(draft)
   }
-  addRelease(proposal, drafts, others.get('release'))
+  addReleaseCommand(proposal, drafts, others.get('release'))
   for (const [type, command] of others) {
     if (type === 'release') continue
     if (INTERACTIVE.has(type))
@@ -214,7 +214,7 @@ function addProcesses(proposal: Proposal, path: string, name: string, processes:
       if (image?.hasEntryPoint && !/\$\{?@|\b(tini|dumb-init)\b/.test(image.startup))
         draft.keys.container = { command: 'env' }
     }
-    if (drafts.length === 1) addRelease(proposal, drafts, others.get('release'))
+    if (drafts.length === 1) addReleaseCommand(proposal, drafts, others.get('release'))
   }
   return drafts
 }
@@ -229,7 +229,7 @@ function warnOfStart(proposal: Proposal, draft: Draft, { text, key, value }: Sta
   proposal.warn(place + text + example, { ...fix, ...untilSet(draft, ...path.slice(0, 1)), isFatal: true })
 }
 
-function addRelease({ guesses }: Proposal, [first]: Draft[], release: string | undefined): void {
+function addReleaseCommand({ guesses }: Proposal, [first]: Draft[], release: string | undefined): void {
   if (!first || release === undefined) return
   first.keys.release = release
   guesses.add(`The Procfile's release command runs before each new version of ${first.key} starts: ${release}`)

@@ -7,7 +7,7 @@ import { containerCommand, GENERATED_START_MS, volumePath } from '../../builds/l
 import type { GeneratedContext } from '../../builds/languages/generated-context.ts'
 import { dockerfileOf } from '../../builds/detect/detect-service.ts'
 import { generateDockerfile, languageOf } from '../../builds/languages/generate-dockerfile.ts'
-import { procfileRelease } from '../../builds/detect/procfile.ts'
+import { procfileReleaseCommand } from '../../builds/detect/procfile.ts'
 import type { CliContext } from '../../client/context.ts'
 import { plain } from '../../client/terminal/style.ts'
 import { buildSecretNames, buildSettings } from '../project/build-key.ts'
@@ -105,7 +105,7 @@ function containerKeys(
     build: Object.keys(build).length > 0 ? build : true,
     container: { init: true, ...withSiblings, ...(typeof container === 'object' && container) },
     command: command && containerCommand(command, listens(keys)),
-    release: release ?? (command === undefined ? procfileRelease(folder) : undefined),
+    release: release ?? (command === undefined ? procfileReleaseCommand(folder) : undefined),
     volumes: volumes && volumesOf(keys, directory),
     ...(listens(keys) && {
       port: keys.port ?? port,

@@ -563,7 +563,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
             hosts: spec.hosts,
             reserved,
             secretsOf,
-            releaseOf: async () => body.release,
+            releaseCommandOf: async () => body.release,
           }
           const packDevBundle = context.local?.packerOf(key)
           const packed = await (packDevBundle

@@ -42,7 +42,7 @@ export async function packForBuild(
 ): Promise<PackedBundle> {
   const { folder, build } = service
   const variables = [...new Set([...service.variables, ...Object.keys(build.env ?? {})])].sort()
-  const release = (await options.releaseOf?.(options.name)) ?? undefined
+  const release = (await options.releaseCommandOf?.(options.name)) ?? undefined
   const settings = { ...build, release, variables, secrets: buildSecretNames(build), nodeDeclaresArguments: true }
   const form = await generatedForm(folder, options.project, { ...settings, reserved: options.reserved })
   const complete = async (packed: PackedBundle, notes: string[], isGenerated = false): Promise<PackedBundle> => {

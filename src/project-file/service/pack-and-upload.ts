@@ -84,7 +84,7 @@ export async function packAndUpload(
         ...(flags.config === undefined ? [] : [{ path: resolve(cli.workingDirectory, flags.config) }]),
       ],
       secretsOf: (service: string) => secretNames(session, service, flags),
-      releaseOf: (service: string) => releaseCommand(session, service, flags),
+      releaseCommandOf: (service: string) => releaseCommand(session, service, flags),
       staysProcess: (service: string) => staysProcess(session, service, flags),
       imageOf: imageProvider({ cli, session, flags, temporary: dirname(file), signal }),
     }

@@ -2,7 +2,7 @@
 import type { SignalProbe } from '../../base/services/container-probe.ts'
 import { profilesIn } from '../processes/apparmor.ts'
 
-/** The first release whose AppArmor profile allows signals between processes with a stacked label. */
+/** The first version whose AppArmor profile allows signals between processes with a stacked label. */
 const DOCKER_ALLOWS_STACKED = '29.10.1'
 
 /** What the container needs in order to switch its user. */

@@ -35,7 +35,7 @@ export async function execCommand(
 
     signal.throwIfAborted()
     const { log, take } = commandOutput(driverNeeds, spec.name, request)
-    const program = setting.beside(command, isRelease ? setting.releaseArguments(args) : args)
+    const program = setting.beside(command, isRelease ? setting.releaseCommandArguments(args) : args)
     const own = { ...program, env: { ...program.env, ...env } }
     const takeOutput = isRelease ? take : request.takeOutput
     const child: SpawnedProcess = await spawnProcess(needs, {

@@ -162,7 +162,7 @@ export class ProgramEnvironment {
   }
 
   /** Expands `{uses:…}` and `{volume:…}` in the arguments of a release command. @throws {RpcError} P2P_SERVICE_LOAD_FAILED */
-  releaseArguments(args: readonly string[]): string[] {
+  releaseCommandArguments(args: readonly string[]): string[] {
     return args.map((arg) => expandUses(expandVolumes(arg, this.#values), this.#values.uses, 'release'))
   }
 

@@ -3,12 +3,12 @@ import { systemCode } from '../../base/system/system-errors.ts'
 import { runChild } from '../../platform/os/index.ts'
 import { refusalError } from './errors.ts'
 
-/** Earlier releases fail to return ranges above 4 MiB through the JSON interface. */
+/** Earlier versions fail to return ranges above 4 MiB through the JSON interface. */
 const OLDEST_VERSION = '3.4.23'
-/** Earlier releases can leave an outdated member list in the database. 3.6 relies on that list, and then mistakes voting members for learners. */
+/** Earlier versions can leave an outdated member list in the database. 3.6 relies on that list, and then mistakes voting members for learners. */
 export const OLDEST_COMPATIBLE_WITH_3_6 = '3.5.26'
-const RELEASES = 'https://github.com/etcd-io/etcd/releases'
-const INSTALL = `Install it (apt install etcd-server or, on Ubuntu 22.04, from ${RELEASES}), or set etcd_path`
+const DOWNLOADS_URL = 'https://github.com/etcd-io/etcd/releases'
+const INSTALL = `Install it (apt install etcd-server or, on Ubuntu 22.04, from ${DOWNLOADS_URL}), or set etcd_path`
 
 export interface EtcdProgram {
   /** A path, or a name to look up on the PATH. */
@@ -43,7 +43,7 @@ export async function findEtcd(etcdPath: string | undefined): Promise<EtcdProgra
 /** Explains why a member with `version` cannot join members with `clusterVersions`. Returns undefined if it can. */
 export function versionProblem(version: string, clusterVersions: readonly string[]): string | undefined {
   if (compareVersions(version, OLDEST_VERSION) < 0) {
-    return `etcd ${version} is too old. Install ${OLDEST_VERSION} or later: if your distribution has no such package, as on Ubuntu 22.04, copy etcd from a 3.5 archive at ${RELEASES} to /usr/local/bin`
+    return `etcd ${version} is too old. Install ${OLDEST_VERSION} or later: if your distribution has no such package, as on Ubuntu 22.04, copy etcd from a 3.5 archive at ${DOWNLOADS_URL} to /usr/local/bin`
   }
   // An etcd cluster runs at the minor version of its oldest member, and accepts only that version and the next.
   const [oldest] = clusterVersions.toSorted(compareVersions)

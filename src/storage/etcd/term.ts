@@ -16,7 +16,7 @@ const RENEW_MS = 1_000
 /** A leader stops this long after it sent the last renewal that succeeded: one second before etcd can let the lease expire. */
 const HOLD_MS = LEASE_S * 1000 - 1_000
 /** Limit for each request that releases the lease. If it fails, the lease expires by itself. */
-const RELEASE_MS = 1_500
+const REVOKE_MS = 1_500
 
 export interface ElectionWin {
   number: number
@@ -118,7 +118,7 @@ export class EtcdTerm implements Fence {
 
   async #release(successor: NodeId | undefined): Promise<void> {
     const { client } = this.#keyspace
-    const options = { timeoutMs: RELEASE_MS }
+    const options = { timeoutMs: REVOKE_MS }
     try {
       if (successor !== undefined) {
         const lease = await grantLease(client, LEASE_S, options)

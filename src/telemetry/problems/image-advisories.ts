@@ -78,13 +78,13 @@ export function imageAdvisories(service: string, image: string | undefined): Fin
   return findingsOf(service, matching, image)
 }
 
-function findingsOf(service: string, advisories: readonly Advisory[], release: string): Finding[] {
+function findingsOf(service: string, advisories: readonly Advisory[], found: string): Finding[] {
   return advisories.map(({ application, detail, remedy }, index) => ({
     id: `advisory/${service}/${index}`,
     cause: 'image-advisory',
     severity: 'info',
     service,
-    title: `${service} may run a vulnerable release of ${application} (${release})`,
+    title: `${service} may run a vulnerable release of ${application} (${found})`,
     detail,
     remedy,
   }))

@@ -198,9 +198,9 @@ export function deploymentProblems(status: DeployedService, nowMs: number): Find
 export function withLeaseRemedy(deployed: DeployedService): DeployedService {
   const { leasedTo: nodeId, data } = deployed
   if (!data?.problem || data.problem.nodeId !== nodeId) return deployed
-  const release = `if ${nodeId} is permanently gone, first release its singleton lease: p2p call orchestrator/confirm_node_lost node_id=${nodeId}`
+  const leaseAdvice = `if ${nodeId} is permanently gone, first release its singleton lease: p2p call orchestrator/confirm_node_lost node_id=${nodeId}`
   return {
     ...deployed,
-    data: { ...data, problem: { ...data.problem, remedy: `${release}; to recover, ${data.problem.remedy}` } },
+    data: { ...data, problem: { ...data.problem, remedy: `${leaseAdvice}; to recover, ${data.problem.remedy}` } },
   }
 }

@@ -328,11 +328,11 @@ function pageProblem(
     impact: failed.length === own.length ? 'site-down' : 'site-degraded',
     title: `${host} is returning errors`,
     detail: `${url} ${text}`,
-    remedy: missingReleaseAdvice(status, projects) ?? adviceFor(text, hints),
+    remedy: missingReleaseCommandAdvice(status, projects) ?? adviceFor(text, hints),
   }
 }
 
-function missingReleaseAdvice(
+function missingReleaseCommandAdvice(
   { deployment: { project } }: DeploymentStatus,
   projects: SiteWatchNeeds['projects'],
 ): string | undefined {

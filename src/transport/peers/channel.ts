@@ -43,7 +43,7 @@ export interface ChannelParts {
 }
 
 /** The frame kind with which a sender announces that it will start no new calls on this channel. The frame has no payload. */
-export const RELEASE_KIND = 0
+export const RELEASED_KIND = 0
 /** The frame kind with which a sender announces that it has closed the channel for everything but its open streams. It has no payload. */
 const STREAMS_ONLY_KIND = 5
 /**
@@ -231,8 +231,8 @@ export class Channel implements PeerChannel {
   }
 
   /** Notifies the peer that this side has retired the channel. The peer does not reply. */
-  announceRelease(): void {
-    this.#signal(RELEASE_KIND)
+  announceReleased(): void {
+    this.#signal(RELEASED_KIND)
   }
 
   /** Sends an empty frame, even if the queue is full. */
@@ -285,7 +285,7 @@ export class Channel implements PeerChannel {
   }
 
   #noteUse(kind: number): void {
-    if (kind !== FRAME_KINDS.gossip && kind !== RELEASE_KIND) this.#hasCarriedCalls = true
+    if (kind !== FRAME_KINDS.gossip && kind !== RELEASED_KIND) this.#hasCarriedCalls = true
   }
 
   /** @returns false, without closing anything, if there are no streams */

@@ -26,7 +26,7 @@ import {
   readChannelRequest,
   requestChannel,
 } from './channel-request.ts'
-import { Channel, RELEASE_KIND } from './channel.ts'
+import { Channel, RELEASED_KIND } from './channel.ts'
 import { unreachable } from '../dial/connect-tls.ts'
 import type { PeerConnection } from '../dial/connect-to-peer.ts'
 import { PathFinder } from '../dial/path-finder.ts'
@@ -245,7 +245,7 @@ class ChannelRegistry implements MovablePeers, Component {
   release(channel: PeerChannel): boolean {
     const current = this.#channels.get(channel.peer.nodeId)?.channel
     if (!current || current !== channel || current.hasCarriedCalls) return false
-    current.announceRelease()
+    current.announceReleased()
     this.#retire(current)
     return true
   }
@@ -550,7 +550,7 @@ class ChannelRegistry implements MovablePeers, Component {
   }
 
   readonly #onFrame = (channel: Channel, kind: number, payload: Uint8Array): void => {
-    if (kind === RELEASE_KIND) {
+    if (kind === RELEASED_KIND) {
       this.#retire(channel)
       return
     }

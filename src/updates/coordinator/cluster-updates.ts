@@ -15,7 +15,7 @@ import type { OutdatedItem, PulledImage, Updates, UpdateFilter } from '../contra
 import { compareImages, type ImageSummary, type LookupResult, type UsedImage } from '../plan/compare-images.ts'
 import { dockerItems } from './docker-items.ts'
 import { imageKey, Inventory, type InventoryNeeds, type ServiceParts, summaryOf } from './inventory.ts'
-import { compareNode, machineItems } from './node-releases.ts'
+import { compareNode, machineItems } from './nodejs-versions.ts'
 import { replaceImages, type ReplaceNeeds } from './replace-images.ts'
 import { type CheckNeeds, type Dated, UpdateChecks, type WantedImage } from './update-checks.ts'
 
@@ -104,7 +104,7 @@ export class ClusterUpdates implements Updates, Component {
     const commands = services.map(({ command }) => command).join()
     const isUsed = (runtime: string): boolean => RUNTIME_SIGNS[runtime]?.test(commands) ?? commands.includes(runtime)
     for (const { record, status } of filter.hasNodes ? this.#needs.membership.members() : []) {
-      if (status !== 'left') items.push(...machineItems(record, this.#checks.nodeReleases(), isUsed))
+      if (status !== 'left') items.push(...machineItems(record, this.#checks.nodejsVersions(), isUsed))
       if (status !== 'left') items.push(...dockerItems(record.nodeId, this.#needs.dockerUpdateOf?.(record.nodeId)))
       await nextTurn()
     }
@@ -182,7 +182,7 @@ export class ClusterUpdates implements Updates, Component {
 
       // By itself, the leader asks only about what the services have downloaded.
       const usesNpm = services.some(({ node }) => node)
-      if (usesNpm && checks.isDue(checks.nodeReleases())) await checks.checkNode(signal)
+      if (usesNpm && checks.isDue(checks.nodejsVersions())) await checks.checkNode(signal)
     }
 
     const listed = new Set((await this.list(EVERYTHING)).map(({ service }) => service))
@@ -220,9 +220,9 @@ export class ClusterUpdates implements Updates, Component {
     })
 
     if (node) {
-      const releases = this.#checks.nodeReleases()
-      const verdict = compareNode(node.version, node.range, releases)
-      items.push({ ...owner, kind: 'runtime', name: `Node.js ${node.range}`, ...verdict, checkedAtMs: releases.atMs })
+      const versions = this.#checks.nodejsVersions()
+      const verdict = compareNode(node.version, node.range, versions)
+      items.push({ ...owner, kind: 'runtime', name: `Node.js ${node.range}`, ...verdict, checkedAtMs: versions.atMs })
     }
     if (unchecked) items.push({ ...owner, ...unchecked, state: 'unknown' })
 

@@ -21,7 +21,7 @@ export interface CheckNeeds {
   /** Returns the Docker configuration with which a project's pushes pull. */
   loginsOf: (project: string) => string | undefined
   askRegistry: (question: RegistryQuestion, signal: AbortSignal) => Promise<RegistryAnswer>
-  lookUpNodeReleases: (signal: AbortSignal) => Promise<LookupResult<string[]>>
+  lookUpNodejsVersions: (signal: AbortSignal) => Promise<LookupResult<string[]>>
 }
 
 /** An image as one project uses it. Projects have their own logins, so they do not share stored answers. */
@@ -58,7 +58,7 @@ export class UpdateChecks {
     return this.#unlessExpired(this.#images.get(keyOf(wanted)))
   }
 
-  nodeReleases(): Dated<LookupResult<string[]>> {
+  nodejsVersions(): Dated<LookupResult<string[]>> {
     return this.#unlessExpired(this.#node)
   }
 
@@ -98,9 +98,9 @@ export class UpdateChecks {
   }
 
   checkNode(signal: AbortSignal): Promise<void> {
-    const { clock, store, lookUpNodeReleases } = this.#needs
+    const { clock, store, lookUpNodejsVersions } = this.#needs
     const check = async (): Promise<void> => {
-      const answer = await lookUpNodeReleases(signal)
+      const answer = await lookUpNodejsVersions(signal)
       signal.throwIfAborted()
       this.#node = { ...answer, atMs: clock.wallMs() }
       await put(store, NODE_KEY, jsonValue(this.#node))

@@ -39,7 +39,7 @@ const DATABASE_VERSIONS = Object.entries({
   REDIS_VERSION: 2,
   VALKEY_VERSION: 2,
 })
-/** A tag that names one release. Those of PostgreSQL have only two numbers. */
+/** A tag that names one version. Those of PostgreSQL have only two numbers. */
 const EXACT_TAG = /:v?\d+\.\d+\.\d+[^/]*$|(^|\/)postgres:\d\d\.\d/
 const BY_HAND = 'p2p deploy --pull'
 

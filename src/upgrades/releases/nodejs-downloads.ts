@@ -18,14 +18,14 @@ const SILENCE_MS_MAX = 30_000
 
 const OFFLINE_FIX = `Check your connection and HTTPS_PROXY, set ${MIRROR_VARIABLE}, or download the archive yourself and pass it as --nodejs FILE`
 
-/** A published release of Node.js. */
+/** A published Node.js version. */
 export interface NodejsRelease {
   version: string
   /** The SHA-256 of each archive for Linux, by architecture. */
   checksums: ReadonlyMap<string, string>
 }
 
-/** Finds and downloads releases of Node.js. Its methods throw a {@link DeployError} with the code P2P_DEPLOY_REFUSED. */
+/** Finds and downloads Node.js versions. Its methods throw a {@link DeployError} with the code P2P_DEPLOY_REFUSED. */
 export class NodejsDownloads {
   /** The host that the downloads come from. */
   readonly host: string
@@ -42,7 +42,7 @@ export class NodejsDownloads {
     this.#environment = environment
   }
 
-  /** @param requested a version, or a major version for its newest release */
+  /** @param requested a version, or a major version, which means its newest */
   async find(requested: string, signal: AbortSignal): Promise<NodejsRelease> {
     const folder = requested.includes('.') ? `v${requested}` : `latest-v${requested}.x`
     const parts: Uint8Array[] = []

@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { silentLogger } from '../../../src/base/logging/log.ts'
-import { ReleaseRunner } from '../../../src/deploy/agent/release-runner.ts'
+import { ReleaseCommandRunner } from '../../../src/deploy/agent/release-command-runner.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { deployment } from '../../unit/deploy/plan/fixture.ts'
 import { eventually } from '../support/node-process.ts'
@@ -65,7 +65,7 @@ test('runs a release command in a shell with the data directory, and kills it wh
   const node = await startServices(t, { 'shop/main.js': CODE.definition, 'shop/manifest.json': manifest })
   await node.manager.settled()
   const clock = new ManualClock()
-  const runner = new ReleaseRunner({
+  const runner = new ReleaseCommandRunner({
     clock,
     log: silentLogger,
     specOf: async () => node.spec('shop', { name: 'shop', generation: 2, env: ENV }),

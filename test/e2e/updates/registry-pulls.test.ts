@@ -47,7 +47,7 @@ test('a check downloads only the manifests that have changed', { skip: isLeftOut
     store: new MemoryStore(),
     loginsOf: (project) => logins.get(project),
     askRegistry: (question, signal) => askRegistry({ clock, external }, question, signal),
-    lookUpNodeReleases: () => assert.fail(),
+    lookUpNodejsVersions: () => assert.fail(),
   }
 
   /** Points the tag at an index with these builds. */

@@ -71,10 +71,10 @@ const FORMATS: Format[] = [
   },
 ]
 
-const releaseOf = ({ version, commit }: Format): Release => ({ version, commit, isProgramOnly: true })
+const releaseCommandOf = ({ version, commit }: Format): Release => ({ version, commit, isProgramOnly: true })
 
 // Newest first, because its packages serve most of the others.
-before(() => installReleases(FORMATS.map(releaseOf).reverse()))
+before(() => installReleases(FORMATS.map(releaseCommandOf).reverse()))
 
 for (const [index, format] of FORMATS.entries()) {
   const { version, data, parts = [] } = format
@@ -83,7 +83,7 @@ for (const [index, format] of FORMATS.entries()) {
   test(`format ${index + 1}, which release ${version} has stored, opens intact and accepts changes`, {
     skip: missing !== undefined && `needs ${missing}`,
   }, async (t) => {
-    const command = previousRelease(releaseOf(format))
+    const command = previousRelease(releaseCommandOf(format))
     const usesEtcd = data.includes(threeCoordinators)
     const workerIds = usesEtcd ? ['w1', 'w2'] : []
     const { cluster, reopen, stop } = await startStoredCluster(t, { command, workerIds })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { compareNode } from '../../../src/updates/coordinator/node-releases.ts'
+import { compareNode } from '../../../src/updates/coordinator/nodejs-versions.ts'
 import { compareImages, type ImageSummary, type UsedImage } from '../../../src/updates/plan/compare-images.ts'
 
 function stateOf(

@@ -30,7 +30,7 @@ function createLeader(env: object = { [BUNDLED_NODE]: '22.1.0 22' }) {
     isPreviewService: () => false,
     loginsOf: (project: string) => (project === 'private' ? '{}' : undefined),
     askRegistry: () => respond({ id: 'new' }),
-    lookUpNodeReleases: () => respond([]),
+    lookUpNodejsVersions: () => respond([]),
   } as unknown as UpdateNeeds
 
   /** @returns the number of requests so far */

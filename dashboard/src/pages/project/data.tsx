@@ -9,7 +9,7 @@ import { DatabaseFacts } from '../../components/services/databases.tsx'
 import { escapeInvisible } from '../../components/visible-text.ts'
 import { isBucket, isDatabase } from '../../live/project-hosts.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
-import { MissingReleases } from '../../components/projects/missing-releases.tsx'
+import { MissingReleaseCommands } from '../../components/projects/missing-release-commands.tsx'
 
 export function DataTab() {
   const { project, services, isOperator } = useOpenProject()
@@ -17,7 +17,7 @@ export function DataTab() {
   const buckets = services.filter(isBucket)
   return (
     <div className="page">
-      <MissingReleases />
+      <MissingReleaseCommands />
       <LatestOperation scope="project" subject={project.name} skipsDeploys />
       <Section title="Data" actions={<AddDatabaseButton project={project} />}>
         <Facts

@@ -14,7 +14,7 @@ import { ProjectRepository } from '../../components/repositories/project-reposit
 import { Section } from '../../components/section.tsx'
 import { FlowMap } from '../../components/traces/flow-map.tsx'
 import { useOpenProject } from '../../live/use-open-project.ts'
-import { MissingReleases } from '../../components/projects/missing-releases.tsx'
+import { MissingReleaseCommands } from '../../components/projects/missing-release-commands.tsx'
 
 export function OverviewTab() {
   const { project, services, environments, isOperator } = useOpenProject()
@@ -24,7 +24,7 @@ export function OverviewTab() {
       {/* For those who may read the repository, the sections below show its problem with the buttons that fix it. */}
       <WorstProblem problems={problems.filter(({ cause }) => cause !== 'repository' || !repository)} />
       <div className="page">
-        <MissingReleases />
+        <MissingReleaseCommands />
         {repository?.stored_file?.is_approved === false && (
           <p>
             <Link className="button button-main" to="/new" search={{ project: name }}>

@@ -10,7 +10,10 @@ import { relativeTime } from '../../../base/text/relative-time.ts'
 import { ROLLOUT_STYLES } from '../../../deploy/contract/text/rollout-text.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
-import { offerUndoRelease, offerUndoServiceRelease } from '../../../client/terminal/undo-release.ts'
+import {
+  offerUndoReleaseCommand,
+  offerUndoServiceReleaseCommand,
+} from '../../../client/terminal/undo-release-command.ts'
 import { TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { forServiceOrProject } from '../../../client/session/find-project.ts'
@@ -40,7 +43,7 @@ const historyCommand = (command: Command) =>
     )
 
 /** The newest release command may have changed nothing. */
-const RELEASES_SHOWN = 3
+const RELEASE_COMMANDS_SHOWN = 3
 const TRIALS_SHOWN = 3
 
 const COMMIT_COLUMN = {
@@ -134,9 +137,9 @@ async function showRevisions(
     `${name} has no revisions`,
   )
   if (flags.output === 'table') explainTrials(cli, revisions)
-  await offerUndoServiceRelease(cli, session, name)
+  await offerUndoServiceReleaseCommand(cli, session, name)
   const released = revisions.filter((revision) => revision.undo_release)
-  for (const revision of released.slice(0, RELEASES_SHOWN)) offerUndoRelease(cli, revision)
+  for (const revision of released.slice(0, RELEASE_COMMANDS_SHOWN)) offerUndoReleaseCommand(cli, revision)
   return 0
 }
 
@@ -206,6 +209,6 @@ async function showHistory(
     cli.stderr.write(`Generation ${newest.deployment.generation}: ${plain(newest.reason)}\n`)
   }
   if (newest?.deployment.release && newest.deployment.project !== undefined)
-    await offerUndoServiceRelease(cli, session, service)
+    await offerUndoServiceReleaseCommand(cli, session, service)
   return 0
 }

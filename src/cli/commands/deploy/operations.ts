@@ -17,7 +17,7 @@ import { ROLLOUT_STYLES } from '../../../deploy/contract/text/rollout-text.ts'
 import { show, showRows, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
-import { offerUndoRelease } from '../../../client/terminal/undo-release.ts'
+import { offerUndoReleaseCommand } from '../../../client/terminal/undo-release-command.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { followOperation } from '../../../client/session/follow/follow-operation.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
@@ -82,7 +82,7 @@ async function operations(
     ])
   await show(cli, flags.output, operation, () => (flags.follow ? '' : steps()))
   if (operation.message !== undefined) cli.stderr.write(`${plain(operation.message)}\n`)
-  if (operation.state === 'succeeded') offerUndoRelease(cli, operation)
+  if (operation.state === 'succeeded') offerUndoReleaseCommand(cli, operation)
   return flags.follow && operation.state === 'failed' ? 1 : 0
 }
 

@@ -11,7 +11,7 @@ import {
   remarkLines,
   rollbackText,
 } from '../../../deploy/contract/text/plan-text.ts'
-import { offerUndoRelease } from '../../../client/terminal/undo-release.ts'
+import { offerUndoReleaseCommand } from '../../../client/terminal/undo-release-command.ts'
 import { plain, styler } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { PREPARATION_MS_MAX } from '../../../client/session/deployment-path.ts'
@@ -108,7 +108,7 @@ async function rollBackProject(
     cli.stderr.write(`Roll back ${plain(`${project.name} to ${revisionText(revision)}`)}\n`)
     cli.stderr.write(projectChangesText({ ...plan, services: services.filter(changesAnything) }, style))
     for (const line of remarks) cli.stderr.write(`${line}\n`)
-    offerUndoRelease(cli, preview.withdrawn_release)
+    offerUndoReleaseCommand(cli, preview.withdrawn_release)
     await confirmPlans(cli, services, flags)
     if (plan.needs_consent || restored.length > 0 || (prunes && unlisted.length > 0)) await ask(cli, flags)
   }

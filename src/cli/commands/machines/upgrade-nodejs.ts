@@ -50,8 +50,8 @@ async function fromDownloads(
   signal: AbortSignal,
 ): Promise<NodejsChoice> {
   const downloads = new NodejsDownloads(cli.environment)
-  const release = await downloads.find(requested, signal)
-  const { version, checksums } = release
+  const nodejsRelease = await downloads.find(requested, signal)
+  const { version, checksums } = nodejsRelease
   if (version !== requested) cli.stderr.write(`The newest release of Node.js ${requested} is ${version}\n`)
 
   return {
@@ -65,7 +65,7 @@ async function fromDownloads(
       for (const architecture of architectures) {
         cli.stderr.write(`Downloading Node.js ${version} for Linux on ${architecture} from ${downloads.host}\n`)
         const target = { architecture, file: join(directory, architecture) }
-        files.push(packed(await downloads.download(release, target, downloadSignal)))
+        files.push(packed(await downloads.download(nodejsRelease, target, downloadSignal)))
       }
       return files
     },

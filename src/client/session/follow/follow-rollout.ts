@@ -4,7 +4,7 @@ import { withInterruption } from '../../interruption.ts'
 import { canRedraw, createLiveText } from '../../terminal/live-text.ts'
 import { outcomeText, rolloutText } from '../../../deploy/contract/text/rollout-text.ts'
 import { plain, styler } from '../../terminal/style.ts'
-import { lineView, type RolloutProgress, withRelease } from '../../../deploy/contract/text/progress-lines.ts'
+import { lineView, type RolloutProgress, withReleaseCommand } from '../../../deploy/contract/text/progress-lines.ts'
 import { requestFor } from '../api-client.ts'
 import type { Session } from '../connect.ts'
 import { followEvents } from './follow-events.ts'
@@ -59,7 +59,7 @@ export function followHint(service: string): string {
 /** Shows rollout progress as bars on a terminal, and as lines otherwise. */
 export function rolloutView(cli: CliContext): RolloutProgress {
   const write = (text: string): void => void cli.stderr.write(text)
-  return withRelease(canRedraw(cli) ? barView(cli) : lineView(write), write)
+  return withReleaseCommand(canRedraw(cli) ? barView(cli) : lineView(write), write)
 }
 
 /** Redraws a progress bar for each node. */

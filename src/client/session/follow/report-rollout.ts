@@ -3,7 +3,7 @@ import type { ApiRollout } from '../../../api/types.ts'
 import type { CliContext } from '../../context.ts'
 import { type OutputFormat, show } from '../../terminal/show.ts'
 import { plain } from '../../terminal/style.ts'
-import { offerUndoServiceRelease } from '../../terminal/undo-release.ts'
+import { offerUndoServiceReleaseCommand } from '../../terminal/undo-release-command.ts'
 import type { Session } from '../connect.ts'
 import { followRollout, followHint } from './follow-rollout.ts'
 
@@ -27,7 +27,7 @@ export async function reportRollout(
   }
   const { rollout, exitCode } = await followRollout(cli, session, started)
   if (exitCode === 1 && rollout.release)
-    await offerUndoServiceRelease(cli, session, rollout.service, rollout.generation)
+    await offerUndoServiceReleaseCommand(cli, session, rollout.service, rollout.generation)
   await show(cli, flags.output, rollout, () => '')
   return exitCode
 }

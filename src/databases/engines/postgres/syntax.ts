@@ -46,7 +46,7 @@ export function unquoteName(name: string): string {
 
 /**
  * Corrects the statements of pg_dump that would not load. It empties the search path, but a function in an index may need `public`. Recent minor
- * releases give each column the option pg_attver. A pg_dump that was built before them prints it, and its own server refuses it.
+ * versions give each column the option pg_attver. A pg_dump that was built before them prints it, and its own server refuses it.
  */
 export function loadable(statement: string): string {
   if (/^ALTER .* ALTER COLUMN .* SET \(.*pg_attver/.test(statement))

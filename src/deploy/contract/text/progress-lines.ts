@@ -44,23 +44,23 @@ export function stepsView(output: WriteLine, style: TextStyle): (steps: readonly
 /** Shows rollout progress as lines that start with the service's name, for rollouts that run at the same time. */
 function labelledView(output: WriteLine, service: string): RolloutProgress {
   const write = (line: string): void => output(`${plain(service)}: ${line}`)
-  return withRelease(lineView(write), write)
+  return withReleaseCommand(lineView(write), write)
 }
 
 type WriteLine = (line: string) => void
 
-export function withRelease(view: RolloutProgress, write: WriteLine): RolloutProgress {
-  const showRelease = releaseView(write)
+export function withReleaseCommand(view: RolloutProgress, write: WriteLine): RolloutProgress {
+  const showReleaseCommand = releaseCommandView(write)
   return {
     show(rollout) {
-      if (!showRelease(rollout)) view.show(rollout)
+      if (!showReleaseCommand(rollout)) view.show(rollout)
     },
     lost: view.lost,
   }
 }
 
 /** Prints the progress and output of a release command. The returned function tells whether the instances are still waiting for it. */
-function releaseView(write: WriteLine): (rollout: ShownRollout) => boolean {
+function releaseCommandView(write: WriteLine): (rollout: ShownRollout) => boolean {
   // Spaces are preserved, because they align tables and stack traces.
   const print = (text: string): void => write(`${text.split(' ').map(plain).join(' ')}\n`)
   let printed = 0

@@ -20,7 +20,7 @@ import {
   type OperationHandlers,
   type OperationRules,
   type PlannedStep,
-  releaseTimeOf,
+  releaseCommandTimeOf,
   type Step,
   type StepRunners,
   type StoredOperation,
@@ -277,7 +277,7 @@ export class OperationRunner implements Operations {
       }
     }
     const releasedAtMs =
-      operation.revision === undefined || operation.service !== undefined ? releaseTimeOf({ steps }) : undefined
+      operation.revision === undefined || operation.service !== undefined ? releaseCommandTimeOf({ steps }) : undefined
     const undoRelease = releasedAtMs === undefined ? [] : this.#needs.restoreCommands(operation.subject, releasedAtMs)
     return {
       ...operation,

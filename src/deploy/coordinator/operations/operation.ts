@@ -208,7 +208,7 @@ export function secretsOf({ secret, others = [] }: Step<'renew'>): string[] {
 }
 
 /** Returns the time before which none of an operation's release commands can have changed anything. */
-export function releaseTimeOf(operation: Pick<StoredOperation, 'steps'>): number | undefined {
+export function releaseCommandTimeOf(operation: Pick<StoredOperation, 'steps'>): number | undefined {
   const times = stepsOf(operation, 'deploy').flatMap(({ releasedAtMs }) => releasedAtMs ?? [])
   return times.length > 0 ? Math.min(...times) : undefined
 }

@@ -1,4 +1,4 @@
-import { finishRevision, type ResultNeeds, undoReleaseText } from '../projects/project-results.ts'
+import { finishRevision, type ResultNeeds, undoReleaseCommandText } from '../projects/project-results.ts'
 import { restartSteps, returnSteps } from '../projects/project-steps.ts'
 import type { OperationRunnerNeeds } from './operation-runner.ts'
 import { firstFailure, serviceText } from './operation-text.ts'
@@ -23,7 +23,7 @@ export function serviceRules(needs: Pick<OperationRunnerNeeds, 'restoreCommands'
       if (state === 'succeeded') return needs.orchestrator.list(services).map(serviceText).join('. ')
       if (cancellation && kind === 'secret') return 'The secret keeps its new value. To roll that out, set it again'
       const failure = firstFailure(cancellation && kind !== 'import' ? steps.filter(({ isUndo }) => isUndo) : steps)
-      return `${failure ?? 'The change was not completed'}${undoReleaseText(needs, operation)}`
+      return `${failure ?? 'The change was not completed'}${undoReleaseCommandText(needs, operation)}`
     },
   }
 }

@@ -4,10 +4,10 @@ import type { DeploymentStatus, DeployRequest } from '../../contract/deployment.
 import { targetOf } from '../../contract/operation.ts'
 import { deploymentOf, isJobRunning, isKeptStopped, jobProgress, type ServicePlan } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
-import { releaseSettings } from '../release-command.ts'
+import { releaseCommandSettings } from '../release-command.ts'
 import type { SecretStore } from '../../secrets/secret-store.ts'
 import type { PartialChanges } from '../projects/partial-changes.ts'
-import type { ReleaseLog } from '../release-log.ts'
+import type { ReleaseCommandLog } from '../release-command-log.ts'
 import type { StoredOrchestrator } from '../stored-orchestrator.ts'
 import type { Holds } from './holds.ts'
 import type { OperationStore } from './operation-store.ts'
@@ -25,7 +25,7 @@ import {
   type StoredOperation,
   WAIT_MS_MAX,
 } from './operation.ts'
-import type { ReleaseOutcome } from '../../plan/data-history.ts'
+import type { ReleaseCommandOutcome } from '../../plan/data-history.ts'
 
 export interface ServiceStepNeeds {
   state: DesiredState
@@ -35,21 +35,24 @@ export interface ServiceStepNeeds {
   store: Pick<OperationStore, 'running'>
   rollouts: RolloutHooks
   secrets: Pick<SecretStore, 'version'>
-  releaseLog: ReleaseLog
+  releaseCommandLog: ReleaseCommandLog
   partialChanges: Pick<PartialChanges, 'recordSecrets'>
 }
 
 /** Waits for the release command of a generation, and says what it did to the data, unless that is unknown. */
-export type ReleaseCheck = (generation: number) => Promise<ReleaseOutcome | undefined>
+export type ReleaseCommandCheck = (generation: number) => Promise<ReleaseCommandOutcome | undefined>
 
 /** What features do around the rollout of a step. */
 export interface RolloutHooks {
   /** Completes a request with what the earlier steps have produced. */
   requestOf(operation: StoredOperation, request: DeployRequest): DeployRequest
   /** Runs before a rollout that may have a release command. @returns notes for the step */
-  beforeRelease(project: string, context: StepContext<'deploy'>): Promise<string[]>
+  beforeReleaseCommand(project: string, context: StepContext<'deploy'>): Promise<string[]>
   /** Runs just before such a rollout. */
-  beginReleaseCheck(service: string, options: { mayHaveBegun: boolean; signal: AbortSignal }): Promise<ReleaseCheck>
+  beginReleaseCommandCheck(
+    service: string,
+    options: { mayHaveBegun: boolean; signal: AbortSignal },
+  ): Promise<ReleaseCommandCheck>
   /** Runs once the rollout has succeeded, and decides the step's result. */
   afterRollout(service: string, context: Pick<StepContext, 'until' | 'report'>): Promise<StepResult>
 }
@@ -200,25 +203,25 @@ async function deploy(
   const { holds, rollouts } = needs
   const { service, replaces, request } = step
   const { scope, subject } = context.operation()
-  const needsRestorePoint = scope === 'project' && request && mayRelease(needs, service, request)
-  const notes = needsRestorePoint ? await rollouts.beforeRelease(subject, context) : []
+  const needsRestorePoint = scope === 'project' && request && mayRunReleaseCommand(needs, service, request)
+  const notes = needsRestorePoint ? await rollouts.beforeReleaseCommand(subject, context) : []
   const options = { mayHaveBegun: step.generation !== undefined, signal: context.signal }
   const check =
     needsRestorePoint || step.releasedAtMs !== undefined
-      ? await context.waitFor(rollouts.beginReleaseCheck(service, options))
+      ? await context.waitFor(rollouts.beginReleaseCommandCheck(service, options))
       : undefined
 
   const generation = await startRollout(needs, step, context)
   const checking = check && typeof generation === 'number' ? check(generation).catch(() => undefined) : undefined
   // The release command may have succeeded even if the step is cancelled.
-  const logRelease = async (): Promise<void> => {
+  const logReleaseCommand = async (): Promise<void> => {
     const { rollout } = needs.state.plan(service) ?? {}
     if (rollout?.to === generation && rollout.release?.state === 'succeeded')
-      await needs.releaseLog.markSucceeded({ scope, subject }, service)
+      await needs.releaseCommandLog.markSucceeded({ scope, subject }, service)
   }
   const result =
     typeof generation === 'number'
-      ? await watchRollout(needs, { ...step, generation }, context).finally(logRelease)
+      ? await watchRollout(needs, { ...step, generation }, context).finally(logReleaseCommand)
       : generation
   if (checking) await recordOutcome(needs, service, await context.waitFor(checking), context)
 
@@ -230,23 +233,27 @@ async function deploy(
 }
 
 async function recordOutcome(
-  { releaseLog }: ServiceStepNeeds,
+  { releaseCommandLog }: ServiceStepNeeds,
   service: string,
-  outcome: ReleaseOutcome | undefined,
+  outcome: ReleaseCommandOutcome | undefined,
   context: StepContext<'deploy'>,
 ): Promise<void> {
   if (outcome === undefined) return
 
   const operation = context.operation()
-  await releaseLog.markOutcome(operation, operation.id, service, outcome)
+  await releaseCommandLog.markOutcome(operation, operation.id, service, outcome)
   if (outcome === 'unchanged') await context.save({ isDataUnchanged: true, releasedAtMs: undefined })
   else await context.save({ isDataChanged: true })
 }
 
-function mayRelease({ state, artifacts }: ServiceStepNeeds, service: string, request: DeployRequest): boolean {
+function mayRunReleaseCommand(
+  { state, artifacts }: ServiceStepNeeds,
+  service: string,
+  request: DeployRequest,
+): boolean {
   const { manifest } = artifacts.get(request.artifact ?? '') ?? {}
   if (request.rollback || request.plannedRelease?.runs === false) return false
-  return releaseSettings(request, state.deployment(service), manifest).release !== undefined
+  return releaseCommandSettings(request, state.deployment(service), manifest).release !== undefined
 }
 
 /** @returns the rollout's generation, or why it did not start */
@@ -260,8 +267,8 @@ async function startRollout(
   if (!request) return generation as number
   const record = async (started: number, isNew: boolean): Promise<number> => {
     const plan = state.plan(service)
-    const hasRelease = isNew && plan?.rollout.to === started && plan.rollout.release !== undefined
-    const releasedAtMs = hasRelease ? deploymentOf(plan).atMs : undefined
+    const hasReleaseCommand = isNew && plan?.rollout.to === started && plan.rollout.release !== undefined
+    const releasedAtMs = hasReleaseCommand ? deploymentOf(plan).atMs : undefined
     await context.save({ generation: started, request: undefined, releasedAtMs })
     return started
   }

@@ -10,7 +10,7 @@ import { codeOf } from '../../plan/data-history.ts'
 import { type Change, shorten } from '../../plan/diff-deployments.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { changedSettings } from '../prepare-deployment.ts'
-import { missingReleaseText, newerDataText } from '../release-command.ts'
+import { missingReleaseCommandText, newerDataText } from '../release-command.ts'
 import { dataAgeIn, deploymentIn, type ProjectState } from './project-state.ts'
 import type { Revision } from './project-store.ts'
 import { publicationText, quotaText } from '../../../base/services/buckets.ts'
@@ -53,7 +53,7 @@ export function compareStates(current: ProjectState, next: ProjectState, context
   for (const after of next.deployments) {
     const before = deploymentIn(current, after.service)
     if (before !== after) rows.push(...compareService(before, after, context, ofVariables))
-    rows.push(...compareRelease(current, next, after))
+    rows.push(...compareReleaseCommand(current, next, after))
   }
 
   for (const removed of current.deployments) {
@@ -250,10 +250,10 @@ function bucketSummary({ access, copies, quotaMb }: NonNullable<Deployment['buck
 }
 
 /** Says whether a service's release command runs, and warns if its code and its data will not match. */
-function compareRelease(current: ProjectState, next: ProjectState, after: Deployment): ComparisonRow[] {
+function compareReleaseCommand(current: ProjectState, next: ProjectState, after: Deployment): ComparisonRow[] {
   const { service, release } = after
   const before = deploymentIn(current, service)
-  const decision = next.releases.get(service)
+  const decision = next.releaseCommands.get(service)
   const age = dataAgeIn(next, after)
   const row = { kind: 'release', service, subject: 'Release command' } as const
   const isOtherCode = !before || codeOf(before) !== codeOf(after)
@@ -268,7 +268,7 @@ function compareRelease(current: ProjectState, next: ProjectState, after: Deploy
   const isAffected = isOtherCode || next.dataHistory.length > current.dataHistory.length
   const skipped = { ...row, after: 'does not run' }
   if (release && age.kind === 'older' && (isAffected || decision))
-    return [{ ...skipped, takesBack: missingReleaseText(after, age.cause) }]
+    return [{ ...skipped, takesBack: missingReleaseCommandText(after, age.cause) }]
   if (age.kind === 'newer' && isOtherCode && (release ?? before?.release))
     return [{ ...skipped, takesBack: `${newerDataText(age.cause)}, and stays as it is` }]
   return decision ? [skipped] : []

@@ -1,7 +1,7 @@
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { cutText } from '../../../base/text/cut-text.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
-import type { Deployment, ReleaseDecision } from '../../contract/deployment.ts'
+import type { Deployment, ReleaseCommandDecision } from '../../contract/deployment.ts'
 import type { ReplacementEvent } from '../../plan/data-history.ts'
 import type { StepContext } from '../operations/operation.ts'
 import { compareStates } from './compare-states.ts'
@@ -37,7 +37,7 @@ export class PartialChanges {
   /** Returns undefined for a service without a project. @param details omitted for a rollback */
   compareService(
     deployment: Deployment,
-    release: ReleaseDecision | undefined,
+    release: ReleaseCommandDecision | undefined,
     details?: ChangeDetails,
   ): ComparisonRow[] | undefined {
     const { project } = deployment
@@ -64,7 +64,7 @@ export class PartialChanges {
   serviceRevision(
     deployment: Deployment,
     by: string,
-    release?: ReleaseDecision,
+    release?: ReleaseCommandDecision,
     details?: ChangeDetails,
   ): Revision | undefined {
     const { project, service } = deployment

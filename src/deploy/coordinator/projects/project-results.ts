@@ -7,7 +7,7 @@ import type { OperationRunnerNeeds } from '../operations/operation-runner.ts'
 import { firstFailure } from '../operations/operation-text.ts'
 import {
   type OperationRules,
-  releaseTimeOf,
+  releaseCommandTimeOf,
   type Step,
   stepsOf,
   type StoredOperation,
@@ -112,7 +112,7 @@ async function finishDeploy(needs: RuleNeeds, operation: StoredOperation): Promi
   const left = servicesLeft(rollouts)
   const again = kind === 'deploy' ? 'deploy' : 'roll back'
   const problem = left === '' ? firstFailure(steps) : `Not ${kind === 'deploy' ? 'deployed' : 'rolled back'}: ${left}`
-  const result = `${runningText(needs, subject)}${undoReleaseText(needs, operation)}`
+  const result = `${runningText(needs, subject)}${undoReleaseCommandText(needs, operation)}`
   if (!cancellation) return `${problem}. Fix the cause and ${again} again to continue. ${result}`
 
   const kept = hasUnfinishedRollout(operation) && keptText(operation, 'cancellation')
@@ -131,7 +131,7 @@ function refusedUpdateText(needs: RuleNeeds, operation: StoredOperation): string
     kept,
     runningText(needs, subject),
   ]
-  return sentences.filter(Boolean).join('. ') + undoReleaseText(needs, operation)
+  return sentences.filter(Boolean).join('. ') + undoReleaseCommandText(needs, operation)
 }
 
 /** Stores the result of an operation in its revision, if it has one. */
@@ -148,10 +148,10 @@ export async function finishRevision(needs: ResultNeeds, operation: StoredOperat
     cancelledBy: deploy.cancelledBy,
     failures: failuresOf(deploy),
     endedAtMs: operation.endedAtMs,
-    releasedAtMs: releaseTimeOf(operation),
+    releasedAtMs: releaseCommandTimeOf(operation),
     effects: effectsOfRevision(operation),
   }
-  if (records.releaseLog.historyOf(operation).some((event) => event.operation === operation.id))
+  if (records.releaseCommandLog.historyOf(operation).some((event) => event.operation === operation.id))
     revision.hasMigrated = true
   await records.saveRevision(subject, revision)
 
@@ -193,11 +193,11 @@ export function withdrawUnusedSecrets(
 }
 
 /** Returns the sentences to append to the result of a failed operation, if it ran a release command that a restore can undo. */
-export function undoReleaseText(
+export function undoReleaseCommandText(
   { restoreCommands }: Pick<RuleNeeds, 'restoreCommands'>,
   operation: StoredOperation,
 ): string {
-  const atMs = releaseTimeOf(operation)
+  const atMs = releaseCommandTimeOf(operation)
   const commands = atMs === undefined ? [] : restoreCommands(operation.subject, atMs)
   if (commands.length === 0)
     return atMs !== undefined && operation.cancellation ? '. Whatever its release command has changed stays' : ''

@@ -1,4 +1,4 @@
-import type { Deployment, ReleaseDecision } from '../../contract/deployment.ts'
+import type { Deployment, ReleaseCommandDecision } from '../../contract/deployment.ts'
 import type { HostRoute, HostRouter } from '../../contract/host-steps.ts'
 import type { StoredVariable } from '../../contract/project-variables.ts'
 import {
@@ -24,7 +24,7 @@ export interface ProjectState {
   hosts: readonly HostRoute[]
   dataHistory: DataHistory
   /** What happens to each service's release command on the way to this state. */
-  releases: ReadonlyMap<string, ReleaseDecision>
+  releaseCommands: ReadonlyMap<string, ReleaseCommandDecision>
 }
 
 export interface ProjectStateNeeds extends StoredVariableNeeds {
@@ -41,17 +41,21 @@ export function currentState(needs: ProjectStateNeeds, project: string): Project
     deployments,
     variables: storedVariables(needs, project),
     hosts: routed.filter(({ service }) => services.has(service)),
-    dataHistory: needs.records.releaseLog.historyOf(projectTarget(project)),
-    releases: new Map(),
+    dataHistory: needs.records.releaseCommandLog.historyOf(projectTarget(project)),
+    releaseCommands: new Map(),
   }
 }
 
 /** Adds or replaces one service. */
-export function withService(state: ProjectState, deployment: Deployment, release?: ReleaseDecision): ProjectState {
+export function withService(
+  state: ProjectState,
+  deployment: Deployment,
+  release?: ReleaseCommandDecision,
+): ProjectState {
   const others = state.deployments.filter(({ service }) => service !== deployment.service)
-  const releases = new Map(state.releases)
-  if (release) releases.set(deployment.service, release)
-  return { ...state, deployments: [...others, deployment], releases }
+  const releaseCommands = new Map(state.releaseCommands)
+  if (release) releaseCommands.set(deployment.service, release)
+  return { ...state, deployments: [...others, deployment], releaseCommands }
 }
 
 export function withoutServices(state: ProjectState, removed: readonly string[]): ProjectState {
@@ -83,6 +87,6 @@ export function dataAgeIn({ deployments, dataHistory }: ServicesWithData, deploy
 }
 
 /** Returns the services whose data lacks their release command. */
-export function missingReleases(state: ServicesWithData): Deployment[] {
+export function missingReleaseCommands(state: ServicesWithData): Deployment[] {
   return state.deployments.filter((deployment) => deployment.release && dataAgeIn(state, deployment).kind === 'older')
 }

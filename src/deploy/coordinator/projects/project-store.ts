@@ -13,7 +13,7 @@ import type {
 } from '../../contract/project.ts'
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
 import type { StoredAccess, StoredEventMethods, StoredScope } from '../scopes/stored-scope.ts'
-import { ReleaseLog } from '../release-log.ts'
+import { ReleaseCommandLog } from '../release-command-log.ts'
 import type { TrialFailure } from '../../contract/trial.ts'
 import type { StoredAnswers } from '../../../builds/contract/probe.ts'
 import type { ChangeEffect } from '../../contract/undo-verdict.ts'
@@ -124,7 +124,7 @@ export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' 
 
 /** The records and revisions of all projects, held in the control store and in memory. */
 export class ProjectStore {
-  readonly releaseLog: ReleaseLog
+  readonly releaseCommandLog: ReleaseCommandLog
   readonly #store: ControlStore
   readonly #records: Records<ProjectRecord>
   readonly #revisions = new Map<string, readonly Revision[]>()
@@ -133,11 +133,11 @@ export class ProjectStore {
   constructor(store: ControlStore) {
     this.#store = store
     this.#records = new Records(store, PROJECTS)
-    this.releaseLog = new ReleaseLog(store)
+    this.releaseCommandLog = new ReleaseCommandLog(store)
   }
 
   async load(): Promise<void> {
-    await this.releaseLog.load()
+    await this.releaseCommandLog.load()
     await this.#records.load()
     for (const { key, value } of await this.#store.range(REVISIONS)) {
       const name = key.slice(REVISIONS.length, key.lastIndexOf('/'))
@@ -161,7 +161,7 @@ export class ProjectStore {
   /** Only for a project that has left nothing behind. */
   delete(name: string): Promise<void> {
     return this.#changes.run(async () => {
-      await this.releaseLog.forget({ scope: 'project', subject: name })
+      await this.releaseCommandLog.forget({ scope: 'project', subject: name })
       await this.#records.delete(name)
     })
   }

@@ -32,9 +32,9 @@ import { planProject } from './plan-project.ts'
 import { ownedServices, plansOf, projectTarget, servicesOf, stillNeeded } from './project-services.ts'
 import { withResults } from './project-features.ts'
 import { failuresOf, isShownAsDeploy, revisionOf, storedDeployOf } from './project-results.ts'
-import { missingReleases } from './project-state.ts'
+import { missingReleaseCommands } from './project-state.ts'
 import { controlSteps, moveStepsFor, removalSteps } from './project-steps.ts'
-import { releaseRequest } from './release-request.ts'
+import { releaseCommandRequest } from './release-command-request.ts'
 import { buildOfBundle, isRefusedAddition, runningRevision } from './revisions.ts'
 import { rollbackRequest } from './rollback-request.ts'
 import type { RevisionBuild } from '../../../builds/contract/build.ts'
@@ -215,8 +215,8 @@ export class StoredProjects implements Projects {
     if (running && !force && !isWaitedFor(running)) throw busyError(running)
   }
 
-  releaseRequest(choice: Parameters<Projects['releaseRequest']>[0]): ProjectRequest {
-    return releaseRequest(this.#needs, choice)
+  releaseCommandRequest(choice: Parameters<Projects['releaseCommandRequest']>[0]): ProjectRequest {
+    return releaseCommandRequest(this.#needs, choice)
   }
 
   compareHost(project: string, host: string, service: string | undefined): ComparisonRow[] {
@@ -335,9 +335,9 @@ export class StoredProjects implements Projects {
     const running = operations.workingOn(projectTarget(project))
     const deploy =
       running && isShownAsDeploy(running) ? storedDeployOf(this.#needs, running) : records.get(project).deploy
-    const dataHistory = records.releaseLog.historyOf(projectTarget(project))
+    const dataHistory = records.releaseCommandLog.historyOf(projectTarget(project))
     const accepted = plans.filter((plan) => !isRefusedAddition(records.revisions(project), plan))
-    const missing = missingReleases({ deployments: accepted.map((plan) => deploymentOf(plan)), dataHistory })
+    const missing = missingReleaseCommands({ deployments: accepted.map((plan) => deploymentOf(plan)), dataHistory })
     const stepOf = ({
       service,
       state: result,

@@ -41,7 +41,7 @@ type Values = ReadonlyMap<string, ServiceValue>
 export function effectsOfChange(
   needs: EffectNeeds,
   current: Pick<ProjectState, 'deployments'>,
-  next: Pick<ProjectState, 'deployments' | 'releases'>,
+  next: Pick<ProjectState, 'deployments' | 'releaseCommands'>,
   { isIntended, skipsCheck, secretValues = [] }: ChangeDetails = {},
 ): ChangeEffect[] {
   const read: SecretReader = (name, version) =>
@@ -53,7 +53,7 @@ export function effectsOfChange(
     const before = deploymentIn(current, service)
     if (before === after) continue
 
-    const release = next.releases.get(service)
+    const release = next.releaseCommands.get(service)
     const texts: Partial<Record<ChangeEffect['kind'], string | undefined>> = {
       ...(before ? changeTexts(needs, before, after, read) : { 'moves-writes': additionText(needs, after) }),
       'runs-job': runsJob(before, after) ? `runs the one-off job ${service}, which may migrate data` : undefined,

@@ -42,7 +42,7 @@ function effectsSoFar(operation: StoredOperation): ChangeEffect[] | undefined {
 
   // A plan expects a repeated release command to change nothing, but with another variable it may.
   const changing = begun.filter((step) => 'isDataChanged' in step)
-  return withReleases(planned, changing, 'changed data')
+  return withReleaseCommands(planned, changing, 'changed data')
 }
 
 /**
@@ -52,10 +52,14 @@ function effectsSoFar(operation: StoredOperation): ChangeEffect[] | undefined {
 export function effectsOfRevision(operation: StoredOperation): ChangeEffect[] | undefined {
   const effects = effectsSoFar(operation)
   const releasing = stepsOf(operation, 'deploy').filter(({ releasedAtMs }) => releasedAtMs !== undefined)
-  return effects && withReleases(effects, releasing, 'may have migrated data')
+  return effects && withReleaseCommands(effects, releasing, 'may have migrated data')
 }
 
-function withReleases(effects: readonly ChangeEffect[], steps: readonly Rollout[], outcome: string): ChangeEffect[] {
+function withReleaseCommands(
+  effects: readonly ChangeEffect[],
+  steps: readonly Rollout[],
+  outcome: string,
+): ChangeEffect[] {
   const added = steps
     .filter((step) => !effects.some(({ kind, service }) => kind === 'runs-release' && service === step.service))
     .map(({ service }): ChangeEffect => {

@@ -14,7 +14,7 @@ import { plansOf } from '../projects/project-services.ts'
 import { currentState, dataAgeIn } from '../projects/project-state.ts'
 import { isRefusedAddition, runningRevision } from '../projects/revisions.ts'
 import { rebuildRequest } from '../projects/rebuild-request.ts'
-import { skippedReleaseText } from '../release-command.ts'
+import { skippedReleaseCommandText } from '../release-command.ts'
 import { namesIn, overrideWarnings } from './inheritance.ts'
 import {
   type EditedVariables,
@@ -123,8 +123,8 @@ function serviceWarnings(
       warnings.push(`${service} cannot be built again until its next deploy, so only its processes get the change`)
     if (isRefusedAddition(needs.records.revisions(project), needs.state.plan(service)))
       warnings.push(`${service} stays stopped, because the deploy that added it failed. To start it, deploy again`)
-    if (next.releases.get(service)?.runs === false)
-      warnings.push(`${service}: ${skippedReleaseText(deployment, dataAgeIn(current, deployment))}`)
+    if (next.releaseCommands.get(service)?.runs === false)
+      warnings.push(`${service}: ${skippedReleaseCommandText(deployment, dataAgeIn(current, deployment))}`)
   }
 
   for (const { service, notes = [], warnings: own } of plan.services) {

@@ -8,7 +8,7 @@ import { EngineCommand } from '../../../project-file/images/engine-command.ts'
 import { type DoctorFinding, ok, problem, warning } from './finding.ts'
 
 const CHECK = 'Containers'
-/** The first release of Docker that drops packets from other machines to ports on 127.0.0.1. The node's firewall table does that too. */
+/** The first version of Docker that drops packets from other machines to ports on 127.0.0.1. The node's firewall table does that too. */
 export const DOCKER_PROTECTS_LOOPBACK = 28
 const COMPOSE_MS_MAX = 20_000
 
@@ -20,7 +20,7 @@ export async function checkEngine(socketPath: string | undefined, stateDirectory
     async ({ name, platform, directory }) => [
       ok(CHECK, `${name} (${platform}) at ${socketPath}`),
       ...checkAccess(socketPath, stateDirectory),
-      ...checkRelease(name, directory, await hasPortRule()),
+      ...checkInstallation(name, directory, await hasPortRule()),
     ],
     (error: unknown) => [
       problem(CHECK, messageOf(error), `check the engine with: docker --host unix://${socketPath} version`),
@@ -41,7 +41,7 @@ function checkAccess(socketPath: string, stateDirectory: string): DoctorFinding[
   return [warning(CHECK, `cannot tell whether the node's user may use ${socketPath}`, 'run p2p doctor as that user')]
 }
 
-function checkRelease(name: string, directory: string, hasRule: boolean): DoctorFinding[] {
+function checkInstallation(name: string, directory: string, hasRule: boolean): DoctorFinding[] {
   const findings: DoctorFinding[] = []
   if (directory.startsWith('/var/snap/')) {
     const detail =

@@ -42,7 +42,7 @@ export function machineOf(
   asked: { fromMs: number; toMs: number },
 ) {
   const text = (name: string): string => facts.get(name) ?? ''
-  const release = (key: string): string => new RegExp(`^${key}="?([^"\n]*)`, 'm').exec(text('os_release'))?.[1] ?? ''
+  const osField = (key: string): string => new RegExp(`^${key}="?([^"\n]*)`, 'm').exec(text('os_release'))?.[1] ?? ''
   const timeS = Number(text('time_s'))
   const configText = facts.get('config')
   const addresses = wordsOf(text('addresses')).filter((address) => isIP(address) !== 0)
@@ -63,9 +63,9 @@ export function machineOf(
     ufwRules: facts.get('ufw'),
     hasUfwIpv6: facts.has('ufw_ipv6'),
     system: {
-      id: release('ID'),
-      version: release('VERSION_ID'),
-      name: release('PRETTY_NAME') || text('system'),
+      id: osField('ID'),
+      version: osField('VERSION_ID'),
+      name: osField('PRETTY_NAME') || text('system'),
       hasSystemd: facts.has('systemd'),
     },
     /** As `uname -m` prints it. */

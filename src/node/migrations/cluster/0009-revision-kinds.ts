@@ -1,6 +1,6 @@
 import { type ControlStore, getJson, jsonValue, parseJsonValue, put } from '../../../base/store/control-store.ts'
 import type { Revision } from '../../../deploy/coordinator/projects/project-store.ts'
-import { type DataHistory, type ReleaseEvent, releaseEventOf } from '../../../deploy/plan/data-history.ts'
+import { type DataHistory, type ReleaseCommandEvent, releaseCommandEventOf } from '../../../deploy/plan/data-history.ts'
 import type { Migration } from '../migrations.ts'
 import { rewriteJson } from '../rewrite-json.ts'
 
@@ -19,7 +19,7 @@ export function revisionKinds({ store }: { store: ControlStore }): Migration {
         const key = `deploy/data-history/project/${project}`
         const history = (await getJson<DataHistory>(store, key)) ?? []
         const missing = entries
-          .flatMap(({ value }) => releasesOf(parseJsonValue(value) as EarlierRevision))
+          .flatMap(({ value }) => releaseCommandsOf(parseJsonValue(value) as EarlierRevision))
           .filter(({ atMs }) => atMs > (history.at(-1)?.atMs ?? -Infinity))
         if (missing.length > 0) await put(store, key, jsonValue([...history, ...missing]))
       }
@@ -30,13 +30,13 @@ export function revisionKinds({ store }: { store: ControlStore }): Migration {
   }
 }
 
-function releasesOf(revision: EarlierRevision): ReleaseEvent[] {
+function releaseCommandsOf(revision: EarlierRevision): ReleaseCommandEvent[] {
   const { kind, number, state, releasedAtMs: atMs, deployments, changedServices } = revision
   if (kind !== undefined || atMs === undefined) return []
 
   const released = deployments.filter(({ release, service }) => release && changedServices.includes(service))
   // Its operation is unknown, and no operation has a negative ID.
-  const events = released.map((deployment) => releaseEventOf(deployment, deployments, -number))
+  const events = released.map((deployment) => releaseCommandEventOf(deployment, deployments, -number))
   return events.map((event) => ({ ...event, atMs, hasSucceeded: state === 'succeeded' }))
 }
 

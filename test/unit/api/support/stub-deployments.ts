@@ -477,7 +477,7 @@ export const stubProjects: Projects = {
   undoRequest: (choice) => ({ ...stubProjects.rollbackRequest(choice), undoes: choice.revision }),
   sourceOf: () => undefined,
   updateRequest: (choice) => ({ ...choice, kind: 'update', services: [] }),
-  releaseRequest: (choice) => ({ ...choice, kind: 'release', services: [] }),
+  releaseCommandRequest: (choice) => ({ ...choice, kind: 'release', services: [] }),
   compareHost: () => [],
   rollbackRequest: (choice) => ({ ...choice, services: [], rollback: { to: 1, ownSecrets: [], services: {} } }),
   trials: { revisions: () => [], record: async () => {} },

@@ -93,7 +93,7 @@ class History {
       }
     },
     release: async () => {
-      const request = this.shop.leader.projects.releaseRequest({ ...CALLER, isForAll: false })
+      const request = this.shop.leader.projects.releaseCommandRequest({ ...CALLER, isForAll: false })
       return { ...(await this.shop.plan(request)), change: {} }
     },
     update: async (value) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
-import { releaseNode } from '../../../../src/deploy/plan/command-node.ts'
+import { releaseCommandNode } from '../../../../src/deploy/plan/command-node.ts'
 import { place, type PlanNode } from '../../../../src/deploy/plan/index.ts'
 import { Cluster, deployment, node, nodes } from './fixture.ts'
 
@@ -83,8 +83,8 @@ test('new instances and release commands avoid an engine that has just stopped',
   const list = [node('n1', { ...STOPPED }), node('n2')]
   const cluster = new Cluster(list, container({ count: 2 }))
   assert.equal(cluster.run(1).counts, 'n2:2')
-  assert.deepEqual(releaseNode(cluster.plan, ['n1', 'n2'], list), { nodeId: 'n2' })
-  assert.deepEqual(releaseNode(cluster.plan, ['n1'], list), { reason: 'the container engine of n1 is down' })
+  assert.deepEqual(releaseCommandNode(cluster.plan, ['n1', 'n2'], list), { nodeId: 'n2' })
+  assert.deepEqual(releaseCommandNode(cluster.plan, ['n1'], list), { reason: 'the container engine of n1 is down' })
 })
 
 test('the containers of a network move together or not at all', () => {

@@ -72,6 +72,6 @@ test('the running version stops only if its own connections are in the way', () 
 })
 
 test('a release command runs again only if it was refused a connection', () => {
-  assert.equal(databaseToFree({ reason: 'exited', releaseOutput: [REFUSED] }, [FULL]), 'db')
-  assert.equal(databaseToFree({ reason: 'exited', releaseOutput: ['duplicate key'] }, [FULL]), undefined)
+  assert.equal(databaseToFree({ reason: 'exited', releaseCommandOutput: [REFUSED] }, [FULL]), 'db')
+  assert.equal(databaseToFree({ reason: 'exited', releaseCommandOutput: ['duplicate key'] }, [FULL]), undefined)
 })

@@ -4,30 +4,30 @@ import { type Clock, withDeadline } from '../../base/time.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
 import { targetOf } from '../../deploy/contract/operation.ts'
 import type { DesiredState } from '../../deploy/coordinator/desired-state.ts'
-import type { ReleaseCheck } from '../../deploy/coordinator/operations/service-steps.ts'
+import type { ReleaseCommandCheck } from '../../deploy/coordinator/operations/service-steps.ts'
 import type { OrchestratorArtifacts } from '../../deploy/coordinator/orchestrator-artifacts.ts'
 import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
-import type { ReleaseLog } from '../../deploy/coordinator/release-log.ts'
+import type { ReleaseCommandLog } from '../../deploy/coordinator/release-command-log.ts'
 import { hasOwnData } from '../../deploy/coordinator/undo/change-effects.ts'
 import { isExternalDatabase, valuesOf } from '../../deploy/coordinator/undo/service-values.ts'
-import { migratedServices, type ReleaseOutcome } from '../../deploy/plan/data-history.ts'
+import { migratedServices, type ReleaseCommandOutcome } from '../../deploy/plan/data-history.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
-import { isReleasing } from '../../deploy/plan/release.ts'
+import { isReleaseCommandActive } from '../../deploy/plan/release-command-run.ts'
 import type { SecretStore } from '../../deploy/secrets/secret-store.ts'
 import type { DatabaseActivities } from '../contract/activity.ts'
-import { countsOf, releaseOutcome, type WriteReading } from '../plan/release-outcome.ts'
+import { countsOf, releaseCommandOutcome, type WriteReading } from '../plan/release-command-outcome.ts'
 
 /** A deploy waits this long for a database, and then goes on without knowing. */
 const READING_MS_MAX = 10_000
 
-export interface ReleaseCheckNeeds {
+export interface ReleaseCommandCheckNeeds {
   clock: Clock
   log: Logger
   state: Pick<DesiredState, 'plan' | 'plans'>
   reconciler: Pick<Reconciler, 'onChange'>
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   secrets: Pick<SecretStore, 'value'>
-  releaseLog: ReleaseLog
+  releaseCommandLog: ReleaseCommandLog
   activity: () => Pick<DatabaseActivities, 'supports' | 'writes'>
 }
 
@@ -38,11 +38,11 @@ type Readings = ReadonlyMap<string, WriteReading | undefined>
  * Reads a service's databases before its release command.
  * @param mayHaveBegun set if an earlier leader may have started the command, so that it is too late for that
  */
-export async function beginReleaseCheck(
-  needs: ReleaseCheckNeeds,
+export async function beginReleaseCommandCheck(
+  needs: ReleaseCommandCheckNeeds,
   service: string,
   { mayHaveBegun, signal }: { mayHaveBegun: boolean; signal: AbortSignal },
-): Promise<ReleaseCheck> {
+): Promise<ReleaseCommandCheck> {
   const plan = needs.state.plan(service)
   const before: Readings = plan && !mayHaveBegun ? await readAll(needs, deploymentOf(plan), signal) : new Map()
 
@@ -51,15 +51,17 @@ export async function beginReleaseCheck(
     if (!deployment) return undefined
 
     // The new version starts next, and its writes could not be told from those of the command.
-    const hasSucceeded = await releaseEnd(needs, deployment, signal)
+    const hasSucceeded = await releaseCommandEnd(needs, deployment, signal)
     const after = await readAll(needs, deployment, signal)
     const target = targetOf(deployment)
 
-    const outcomes: (ReleaseOutcome | undefined)[] = []
+    const outcomes: (ReleaseCommandOutcome | undefined)[] = []
     for (const [database, end] of after) {
       const start = before.get(database)
-      outcomes.push(start && end && releaseOutcome(needs.releaseLog.countsOf(target, database), start, end))
-      await needs.releaseLog.saveCounts(target, database, end && countsOf(end))
+      outcomes.push(
+        start && end && releaseCommandOutcome(needs.releaseCommandLog.countsOf(target, database), start, end),
+      )
+      await needs.releaseCommandLog.saveCounts(target, database, end && countsOf(end))
     }
 
     if (outcomes.includes('changed')) return 'changed'
@@ -70,8 +72,8 @@ export async function beginReleaseCheck(
 }
 
 /** Waits until a deployment's release command is no longer running. @returns whether it has succeeded */
-async function releaseEnd(
-  { state, reconciler }: ReleaseCheckNeeds,
+async function releaseCommandEnd(
+  { state, reconciler }: ReleaseCommandCheckNeeds,
   { service, generation }: Deployment,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -79,7 +81,8 @@ async function releaseEnd(
   const check = (): void => {
     const { rollout } = state.plan(service) ?? {}
     const run = rollout?.to === generation ? rollout.release : undefined
-    if (signal.aborted || rollout?.state !== 'running' || !isReleasing(run)) resolve(run?.state === 'succeeded')
+    if (signal.aborted || rollout?.state !== 'running' || !isReleaseCommandActive(run))
+      resolve(run?.state === 'succeeded')
   }
 
   const unsubscribe = reconciler.onChange(check)
@@ -91,7 +94,11 @@ async function releaseEnd(
   })
 }
 
-async function readAll(needs: ReleaseCheckNeeds, deployment: Deployment, signal: AbortSignal): Promise<Readings> {
+async function readAll(
+  needs: ReleaseCommandCheckNeeds,
+  deployment: Deployment,
+  signal: AbortSignal,
+): Promise<Readings> {
   const { clock, log } = needs
   const limit = { signal, late: () => new Error('the database did not respond') }
   const read = async (database: string): Promise<WriteReading | undefined> => {
@@ -111,7 +118,7 @@ async function readAll(needs: ReleaseCheckNeeds, deployment: Deployment, signal:
 }
 
 /** Whether the command can also reach files, or a database that cannot be asked. */
-function hasOtherData(needs: ReleaseCheckNeeds, deployment: Deployment): boolean {
+function hasOtherData(needs: ReleaseCommandCheckNeeds, deployment: Deployment): boolean {
   const { state, artifacts, secrets } = needs
   const reached = reachedBy(needs, deployment)
   const others = reached.filter(({ service }) => !needs.activity().supports(service))
@@ -122,7 +129,7 @@ function hasOtherData(needs: ReleaseCheckNeeds, deployment: Deployment): boolean
   return [...values].some(([name, { value }]) => isExternalDatabase(name, value))
 }
 
-function reachedBy({ state }: ReleaseCheckNeeds, deployment: Deployment): Deployment[] {
+function reachedBy({ state }: ReleaseCommandCheckNeeds, deployment: Deployment): Deployment[] {
   const all = state.plans().map((plan) => deploymentOf(plan))
   return migratedServices(deployment, all)
 }

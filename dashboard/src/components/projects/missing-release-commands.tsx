@@ -9,7 +9,7 @@ import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 
 /** Offers the release commands that the open project's data lacks, as it may after a restore. */
-export function MissingReleases() {
+export function MissingReleaseCommands() {
   const { project, isOperator } = useOpenProject()
   const [isOpen, setOpen] = useState(false)
   const { name, missing_releases: services = [], operation } = project

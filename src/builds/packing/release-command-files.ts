@@ -7,15 +7,15 @@ import { commandsOf, findPackage, readPackageJson } from './installed-packages.t
  * Returns the files to add for a release command if detection packs only build output, which lacks migration scripts. A Node.js script may
  * import anything, so it gets the whole folder.
  */
-export function releaseFiles(folder: string, release: string): string[] {
+export function releaseCommandFiles(folder: string, command: string): string[] {
   if (has(folder, 'package.json')) return ['.']
-  const named = wordsOf([release]).filter((word) => /^\w[\w./-]*$/.test(word) && !word.includes('..'))
+  const named = wordsOf([command]).filter((word) => /^\w[\w./-]*$/.test(word) && !word.includes('..'))
   return [...new Set([...named, 'migrations', 'db/migrations'])].filter((path) => has(folder, path))
 }
 
 /** Returns the development packages whose commands a release command runs, such as `prisma`. */
-export function releasePackages(folder: string, release: string): string[] {
-  const words = wordsOf([expandScript(folder, release)])
+export function releaseCommandPackages(folder: string, command: string): string[] {
+  const words = wordsOf([expandScript(folder, command)])
   return Object.keys(readPackageJson(folder).devDependencies ?? {}).filter((name) => {
     const found = findPackage(folder, name)
     return found !== undefined && commandsOf(readPackageJson(found)).some(([command]) => words.includes(command))

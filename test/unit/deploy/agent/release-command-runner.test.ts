@@ -3,16 +3,16 @@ import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
-import { ReleaseRunner } from '../../../../src/deploy/agent/release-runner.ts'
+import { ReleaseCommandRunner } from '../../../../src/deploy/agent/release-command-runner.ts'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
-import { RELEASE_OUTPUT } from '../../../../src/base/services/bounds.ts'
+import { RELEASE_COMMAND_OUTPUT } from '../../../../src/base/services/bounds.ts'
 import type { ServiceSpec } from '../../../../src/runtime/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 
 test('masks secrets in the reported output, even across chunks and where a line is truncated', async () => {
-  const padding = 'x'.repeat(RELEASE_OUTPUT.charactersMax - 4)
+  const padding = 'x'.repeat(RELEASE_COMMAND_OUTPUT.charactersMax - 4)
   const finished = Promise.withResolvers<void>()
-  const runner = new ReleaseRunner({
+  const runner = new ReleaseCommandRunner({
     clock: new ManualClock(),
     log: silentLogger,
     specOf: async () => ({ secrets: { key: 'canary-key' } }) as unknown as ServiceSpec,
@@ -35,7 +35,7 @@ test('masks secrets in the reported output, even across chunks and where a line 
 
 test('a migration that cannot connect to its database fails with the advice for that error', async () => {
   const saved = Promise.withResolvers<string | undefined>()
-  const runner = new ReleaseRunner({
+  const runner = new ReleaseCommandRunner({
     clock: new ManualClock(),
     log: silentLogger,
     specOf: async () => ({ manifest: {}, secrets: {}, uses: { db: 'shop-db:sql' } }) as unknown as ServiceSpec,

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import { RELEASE_OUTPUT } from '../../base/services/bounds.ts'
+import { RELEASE_COMMAND_OUTPUT } from '../../base/services/bounds.ts'
 import { withError } from '../../base/services/error-lines.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { messageOf } from '../../base/errors.ts'
@@ -8,17 +8,17 @@ import { type Clock, delay } from '../../base/time.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import { connectionAdvice, type HostCommand, type ServiceHost, type ServiceSpec } from '../../runtime/index.ts'
-import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
+import { type Deployment, RELEASE_COMMAND_TIMEOUT_MS, type ReleaseCommandProgress } from '../contract/deployment.ts'
 import { isImageFailure } from '../../bundles/index.ts'
 import type { Assignment, AssignmentReport } from '../model.ts'
 import type { LocalJobRun } from './agent-state.ts'
 import { OutputTail } from '../output-tail.ts'
-import { releaseSessionName } from '../plan/release.ts'
+import { releaseCommandSessionName } from '../plan/release-command-run.ts'
 
 /** Delay before the bundle and secrets are requested again. */
 const RETRY_MS = 2_000
 
-export interface ReleaseRunnerNeeds {
+export interface ReleaseCommandRunnerNeeds {
   clock: Clock
   log: Logger
   specOf(deployment: Deployment, signal: AbortSignal): Promise<ServiceSpec>
@@ -26,45 +26,48 @@ export interface ReleaseRunnerNeeds {
   /** Returns the last run on this node. It is stored, so it survives node restarts. */
   lastRun(): LocalJobRun | undefined
   saveRun(run: LocalJobRun): Promise<void>
-  /** Called when {@link ReleaseRunner.report} has changed. */
+  /** Called when {@link ReleaseCommandRunner.report} has changed. */
   onChange: () => void
 }
 
-type Release = NonNullable<Assignment['release']>
+type ReleaseCommand = NonNullable<Assignment['release']>
 
 /** Runs the release commands of one service on this node, one at a time and each at most once. */
-export class ReleaseRunner {
-  readonly #needs: ReleaseRunnerNeeds
-  #current: { id: string; progress: ReleaseProgress; output: OutputTail; abort: AbortController } | undefined
+export class ReleaseCommandRunner {
+  readonly #needs: ReleaseCommandRunnerNeeds
+  #current: { id: string; progress: ReleaseCommandProgress; output: OutputTail; abort: AbortController } | undefined
   #running: Promise<void> = Promise.resolve()
 
-  constructor(needs: ReleaseRunnerNeeds) {
+  constructor(needs: ReleaseCommandRunnerNeeds) {
     this.#needs = needs
   }
 
   /** Starts the release command that the plan asks for, and kills any other. */
-  setTarget(release: Release | undefined): void {
-    if (release?.id === this.#current?.id) return
+  setTarget(releaseCommand: ReleaseCommand | undefined): void {
+    if (releaseCommand?.id === this.#current?.id) return
     this.#current?.abort.abort(new Error('it was cancelled'))
     this.#current = undefined
-    if (!release) return
+    if (!releaseCommand) return
     const { clock, onChange } = this.#needs
-    const output = new OutputTail(clock, RELEASE_OUTPUT, onChange)
+    const output = new OutputTail(clock, RELEASE_COMMAND_OUTPUT, onChange)
     const current = {
-      id: release.id,
-      progress: { state: 'waiting' } as ReleaseProgress,
+      id: releaseCommand.id,
+      progress: { state: 'waiting' } as ReleaseCommandProgress,
       output,
       abort: new AbortController(),
     }
     this.#current = current
-    const report = (progress: ReleaseProgress): void => {
+    const report = (progress: ReleaseCommandProgress): void => {
       current.progress = progress
       onChange()
     }
     this.#running = this.#running
-      .then(() => this.#runOnce(release, { output, report }, current.abort.signal))
+      .then(() => this.#runOnce(releaseCommand, { output, report }, current.abort.signal))
       .catch(
-        (error: unknown): ReleaseProgress => ({ state: 'failed', reason: cutReason(`failed: ${messageOf(error)}`) }),
+        (error: unknown): ReleaseCommandProgress => ({
+          state: 'failed',
+          reason: cutReason(`failed: ${messageOf(error)}`),
+        }),
       )
       .then(report)
       .finally(() => output.stop())
@@ -83,10 +86,10 @@ export class ReleaseRunner {
   }
 
   async #runOnce(
-    { id, deployment }: Release,
-    { output, report }: { output: OutputTail; report: (progress: ReleaseProgress) => void },
+    { id, deployment }: ReleaseCommand,
+    { output, report }: { output: OutputTail; report: (progress: ReleaseCommandProgress) => void },
     signal: AbortSignal,
-  ): Promise<ReleaseProgress> {
+  ): Promise<ReleaseCommandProgress> {
     const { log } = this.#needs
     const last = this.#needs.lastRun()
     if (last?.id === id) return resultOf(last)
@@ -106,7 +109,7 @@ export class ReleaseRunner {
   /** Retries until the bundle and secrets arrive. The coordinator withdraws the command if that takes too long. */
   async #fetch(
     deployment: Deployment,
-    report: (progress: ReleaseProgress) => void,
+    report: (progress: ReleaseCommandProgress) => void,
     signal: AbortSignal,
   ): Promise<ServiceSpec> {
     for (;;) {
@@ -123,13 +126,13 @@ export class ReleaseRunner {
 
   /** @returns why the command failed, or undefined if it succeeded */
   async #execute(
-    { id, deployment }: Release,
+    { id, deployment }: ReleaseCommand,
     spec: ServiceSpec,
     output: OutputTail,
     cancelled: AbortSignal,
   ): Promise<string | undefined> {
-    const { service, release, releaseTimeoutMs = RELEASE_TIMEOUT_MS } = deployment
-    const env = { PGAPPNAME: releaseSessionName(service, id) }
+    const { service, release: releaseCommand, releaseTimeoutMs = RELEASE_COMMAND_TIMEOUT_MS } = deployment
+    const env = { PGAPPNAME: releaseCommandSessionName(service, id) }
     const late = new AbortController()
     const limit = this.#needs.clock.after(releaseTimeoutMs, () => late.abort())
     const mask = new SecretMask(Object.values(spec.secrets))
@@ -137,7 +140,7 @@ export class ReleaseRunner {
     const signal = AbortSignal.any([cancelled, late.signal])
     try {
       const exit = await this.#needs.run(
-        { ...shellCommand(release?.command ?? ''), env, isRelease: true, mask, signal, takeOutput },
+        { ...shellCommand(releaseCommand?.command ?? ''), env, isRelease: true, mask, signal, takeOutput },
         spec,
       )
       if (exit.code === 0) return undefined
@@ -155,7 +158,7 @@ export class ReleaseRunner {
   }
 }
 
-function resultOf({ state, exit }: LocalJobRun): ReleaseProgress {
+function resultOf({ state, exit }: LocalJobRun): ReleaseCommandProgress {
   if (state === 'running')
     return { state: 'failed', reason: 'was interrupted by a node restart and may have run in part' }
   return { state, ...(exit !== undefined && { reason: exit }) }

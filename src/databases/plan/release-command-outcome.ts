@@ -1,5 +1,5 @@
 /* Decides whether a release command has changed a database, while the app kept writing to it. See ADR 91. */
-import type { ReleaseOutcome, WriteCounts } from '../../deploy/plan/data-history.ts'
+import type { ReleaseCommandOutcome, WriteCounts } from '../../deploy/plan/data-history.ts'
 import type { DatabaseWrites } from '../contract/writes.ts'
 
 /** A session reports the rows of its tables up to this much later. */
@@ -17,11 +17,11 @@ export interface WriteReading extends DatabaseWrites {
  * @param previous the counts at the end of the previous release command
  * @returns undefined if it is unknown
  */
-export function releaseOutcome(
+export function releaseCommandOutcome(
   previous: WriteCounts | undefined,
   before: WriteReading,
   after: WriteReading,
-): ReleaseOutcome | undefined {
+): ReleaseCommandOutcome | undefined {
   if (before.schema !== after.schema) return 'changed'
   if (before.epoch !== after.epoch) return undefined
 

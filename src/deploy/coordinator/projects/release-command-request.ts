@@ -1,14 +1,14 @@
 import type { ProjectRequest, RollbackChoice } from '../../contract/project.ts'
-import { currentState, missingReleases, type ProjectStateNeeds } from './project-state.ts'
+import { currentState, missingReleaseCommands, type ProjectStateNeeds } from './project-state.ts'
 import { isRefusedAddition } from './revisions.ts'
 
-/** @see Projects.releaseRequest */
-export function releaseRequest(
+/** @see Projects.releaseCommandRequest */
+export function releaseCommandRequest(
   needs: ProjectStateNeeds,
   { project, rights, isForAll }: Pick<RollbackChoice, 'project' | 'rights'> & { isForAll: boolean },
 ): ProjectRequest {
   const current = currentState(needs, project)
-  const due = isForAll ? current.deployments.filter(({ release }) => release) : missingReleases(current)
+  const due = isForAll ? current.deployments.filter(({ release }) => release) : missingReleaseCommands(current)
   const revisions = needs.records.revisions(project)
   const accepted = due.filter(({ service }) => !isRefusedAddition(revisions, needs.state.plan(service)))
   return {

@@ -2,8 +2,12 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { NEW_POSTGRES, OLD_POSTGRES } from '../../../scripts/parts.ts'
-import { countsOf, releaseOutcome, type WriteReading } from '../../../src/databases/plan/release-outcome.ts'
-import type { ReleaseOutcome, WriteCounts } from '../../../src/deploy/plan/data-history.ts'
+import {
+  countsOf,
+  releaseCommandOutcome,
+  type WriteReading,
+} from '../../../src/databases/plan/release-command-outcome.ts'
+import type { ReleaseCommandOutcome, WriteCounts } from '../../../src/deploy/plan/data-history.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { writeFolder } from '../../unit/bundles/archive/support.ts'
 import { isLeftOut } from '../support/left-out.ts'
@@ -55,7 +59,7 @@ async function busyServer(t: TestContext, prefix: string) {
     )
   let previous: WriteCounts | undefined
 
-  async function release(command: string): Promise<ReleaseOutcome | undefined> {
+  async function release(command: string): Promise<ReleaseCommandOutcome | undefined> {
     await takeOrder()
     await settle()
     const before = await read()
@@ -64,7 +68,7 @@ async function busyServer(t: TestContext, prefix: string) {
     await settle()
     const after = await read()
 
-    const outcome = releaseOutcome(previous, before, after)
+    const outcome = releaseCommandOutcome(previous, before, after)
     previous = countsOf(after)
     return outcome
   }

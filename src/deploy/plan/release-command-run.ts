@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import { type Deployment, RELEASE_TIMEOUT_MS, type ReleaseProgress } from '../contract/deployment.ts'
+import { type Deployment, RELEASE_COMMAND_TIMEOUT_MS, type ReleaseCommandProgress } from '../contract/deployment.ts'
 import type { AssignmentReport } from '../model.ts'
 
 /** Time allowed for choosing a node and fetching the bundle, in addition to the release command's own timeout. */
@@ -7,7 +7,7 @@ const START_MS_MAX = 15 * 60_000
 const APPLICATION_NAME_LENGTH_MAX = 63
 
 /** One run of a release command, as part of a rollout. It is stored before a node starts it, and is never retried. */
-export interface ReleaseRun extends ReleaseProgress {
+export interface ReleaseCommandRun extends ReleaseCommandProgress {
   id: string
   /** The node that runs the command. It does not change once it is chosen. */
   nodeId?: NodeId
@@ -16,64 +16,66 @@ export interface ReleaseRun extends ReleaseProgress {
   pendingMs: number
 }
 
-export interface ReleaseInput {
+export interface ReleaseCommandInput {
   elapsedMs: number
   /** Returns the node on which the command can start now, or the reason why there is none. */
-  releaseNode(): { nodeId: NodeId } | { reason: string }
+  releaseCommandNode(): { nodeId: NodeId } | { reason: string }
   isGone(nodeId: NodeId): boolean
   report(nodeId: NodeId): AssignmentReport | undefined
   planFailure(nodeId: NodeId): string | undefined
 }
 
-export function beginRelease(
+export function beginReleaseCommand(
   { generation, releaseTimeoutMs }: Pick<Deployment, 'generation' | 'releaseTimeoutMs'>,
   wallMs: number,
-): ReleaseRun {
+): ReleaseCommandRun {
   // Generations can repeat after a backup is restored, so the ID includes the time.
   return {
     id: `${generation}-${wallMs}`,
     state: 'waiting',
-    timeoutMs: releaseTimeoutMs ?? RELEASE_TIMEOUT_MS,
+    timeoutMs: releaseTimeoutMs ?? RELEASE_COMMAND_TIMEOUT_MS,
     pendingMs: 0,
   }
 }
 
 /** Returns the application name of a run's sessions in PostgreSQL. One that the server would cut is replaced by one that names no service. */
-export function releaseSessionName(service: string, runId: string): string {
+export function releaseCommandSessionName(service: string, runId: string): string {
   const name = `${service} release ${runId.replace('-', '').slice(-6)}`
   return name.length <= APPLICATION_NAME_LENGTH_MAX ? name : 'p2p-release'
 }
 
-export function isReleasing(run: ReleaseRun | undefined): run is ReleaseRun & { state: 'waiting' | 'running' } {
+export function isReleaseCommandActive(
+  run: ReleaseCommandRun | undefined,
+): run is ReleaseCommandRun & { state: 'waiting' | 'running' } {
   return run?.state === 'waiting' || run?.state === 'running'
 }
 
 /** Advances an unfinished run. The node enforces the timeout; the limit here covers a node that never reports. */
-export function stepRelease(before: ReleaseRun, input: ReleaseInput): ReleaseRun {
+export function stepReleaseCommand(before: ReleaseCommandRun, input: ReleaseCommandInput): ReleaseCommandRun {
   const { reason: _earlier, ...rest } = before
   // In the first step, the elapsed time predates the deploy, so it is not counted.
   const isFirst = before.nodeId === undefined && before.reason === undefined
-  const run = advanceRelease({ ...rest, pendingMs: before.pendingMs + (isFirst ? 0 : input.elapsedMs) }, input)
-  if (!isReleasing(run) || releaseDueMs(run) > 0) return run
+  const run = advanceReleaseCommand({ ...rest, pendingMs: before.pendingMs + (isFirst ? 0 : input.elapsedMs) }, input)
+  if (!isReleaseCommandActive(run) || releaseCommandDueMs(run) > 0) return run
   const what = run.state === 'waiting' ? 'did not start in time' : 'did not report a result in time'
   return { ...run, state: 'failed', reason: run.reason === undefined ? what : `${what}: ${run.reason}` }
 }
 
 /** Returns the time until an unfinished run fails. */
-export function releaseDueMs({ state, timeoutMs, pendingMs }: ReleaseRun): number {
+export function releaseCommandDueMs({ state, timeoutMs, pendingMs }: ReleaseCommandRun): number {
   return START_MS_MAX + (state === 'running' ? timeoutMs : 0) - pendingMs
 }
 
 /** Describes an unfinished or failed run, as the reason of its rollout. */
-export function releaseText({ state, nodeId, reason }: ReleaseRun): string {
+export function releaseCommandText({ state, nodeId, reason }: ReleaseCommandRun): string {
   const command = nodeId === undefined ? 'the release command' : `the release command on ${nodeId}`
   if (state === 'failed') return `${command} ${reason ?? 'failed'}`
   return `${command} is ${state === 'running' ? 'running' : 'starting'}${reason === undefined ? '' : `: ${reason}`}`
 }
 
-function advanceRelease(run: ReleaseRun, input: ReleaseInput): ReleaseRun {
+function advanceReleaseCommand(run: ReleaseCommandRun, input: ReleaseCommandInput): ReleaseCommandRun {
   const { nodeId } = run
-  if (nodeId === undefined) return { ...run, ...input.releaseNode() }
+  if (nodeId === undefined) return { ...run, ...input.releaseCommandNode() }
   if (input.isGone(nodeId)) {
     return { ...run, state: 'failed', reason: 'has an unknown result, because the node went offline' }
   }

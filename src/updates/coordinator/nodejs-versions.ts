@@ -14,8 +14,8 @@ const LOOKUP_MS_MAX = 20_000
 const VERSIONS = z.array(z.string().max(64)).max(10_000)
 const FAILURE = z.object({ error: z.object({ code: z.string().max(64) }) })
 
-/** Lists the releases of Node.js. It asks npm, which knows the machine's mirror, proxy and CA. */
-export async function lookUpNodeReleases(directory: string, signal: AbortSignal): Promise<LookupResult<string[]>> {
+/** Lists the versions of Node.js. It asks npm, which knows the machine's mirror, proxy and CA. */
+export async function lookUpNodejsVersions(directory: string, signal: AbortSignal): Promise<LookupResult<string[]>> {
   const path = servicePath()
   const npm = findCommand('npm', '/', path)
   if (!npm) return { failure: 'The leader has no npm, which lists the releases of Node.js. Install it there' }
@@ -33,17 +33,17 @@ export async function lookUpNodeReleases(directory: string, signal: AbortSignal)
   return { failure: `npm cannot list the releases of Node.js (${cause}). Check that the leader can reach its registry` }
 }
 
-/** Compares a Node.js with the newest release that the range allows. */
-export function compareNode(running: string, range: string, releases: LookupResult<string[]>): UpdateVerdict {
+/** Compares a Node.js with the newest version that the range allows. */
+export function compareNode(running: string, range: string, versions: LookupResult<string[]>): UpdateVerdict {
   if (valid(range))
     return {
       state: 'pinned',
       running,
       reason: 'The app asks for exactly this version. For later releases, name only the major version',
     }
-  if ('failure' in releases) return { state: 'unknown', running, reason: releases.failure }
+  if ('failure' in versions) return { state: 'unknown', running, reason: versions.failure }
 
-  const newest = maxSatisfying(releases.found, range)
+  const newest = maxSatisfying(versions.found, range)
   if (!newest || !valid(running))
     return { state: 'unknown', running, reason: 'npm lists no release to compare it with' }
   return gt(newest, running) ? { state: 'outdated', running, newest } : { state: 'current', running }
@@ -55,7 +55,7 @@ export function compareNode(running: string, range: string, releases: LookupResu
  */
 export function machineItems(
   record: NodeRecord,
-  releases: LookupResult<string[]>,
+  versions: LookupResult<string[]>,
   isUsed: (runtime: string) => boolean,
 ): OutdatedItem[] {
   const { node: inPath, ...others } = record.runtimes ?? {}
@@ -65,21 +65,21 @@ export function machineItems(
 
   if (own !== undefined) {
     const fix = `Move the nodes to it: p2p upgrade --nodejs ${Number.parseInt(own, 10)}`
-    items.push({ ...item, name: 'Node.js', ...judgeNode(own, releases, fix) })
+    items.push({ ...item, name: 'Node.js', ...judgeNode(own, versions, fix) })
   }
   if (inPath !== undefined && inPath !== own) {
     const fix = 'Programs use this one. Update it on the machine, and restart them'
-    items.push({ ...item, name: 'Node.js in PATH', ...judgeNode(inPath, releases, fix) })
+    items.push({ ...item, name: 'Node.js in PATH', ...judgeNode(inPath, versions, fix) })
   }
   for (const [name, running] of Object.entries(others))
     if (isUsed(name)) items.push({ ...item, name, ...leftToMachine(running) })
   return items
 }
 
-function judgeNode(running: string, releases: LookupResult<string[]>, fix: string): UpdateVerdict {
+function judgeNode(running: string, versions: LookupResult<string[]>, fix: string): UpdateVerdict {
   if (!valid(running)) return leftToMachine(running)
 
-  const verdict = compareNode(running, `${major(running)}.x`, releases)
+  const verdict = compareNode(running, `${major(running)}.x`, versions)
   return verdict.state === 'outdated' ? { ...verdict, state: 'manual', reason: fix } : verdict
 }
 

@@ -1,7 +1,7 @@
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import type { OperationTarget } from '../contract/operation.ts'
-import type { DataEvent, DataHistory, ReleaseOutcome, WriteCounts } from '../plan/data-history.ts'
+import type { DataEvent, DataHistory, ReleaseCommandOutcome, WriteCounts } from '../plan/data-history.ts'
 import { Records } from './records.ts'
 
 const PREFIX = 'deploy/data-history/'
@@ -10,7 +10,7 @@ const COUNTS_PREFIX = 'deploy/write-counts/'
 const EVENTS_MAX = 100
 
 /** Stores which release commands have run on the data of each project, and which restores have taken them back. */
-export class ReleaseLog {
+export class ReleaseCommandLog {
   readonly #histories: Records<DataHistory>
   readonly #counts: Records<WriteCounts>
   readonly #changes = new SerialQueue()
@@ -49,7 +49,7 @@ export class ReleaseLog {
     target: OperationTarget,
     operation: number,
     service: string,
-    outcome: ReleaseOutcome,
+    outcome: ReleaseCommandOutcome,
   ): Promise<void> {
     const isOwn = (event: DataEvent): boolean =>
       event.kind === 'release' && event.operation === operation && event.service === service

@@ -28,6 +28,7 @@ import { checkSpec } from './check-spec.ts'
 import { DataFolder } from './data-folder.ts'
 import { HomeFolder } from './home-folder.ts'
 import { describeService } from './describe-service.ts'
+import type { DriverNeeds } from '../drivers/driver-needs.ts'
 import { Drivers, type DriversOptions } from '../drivers/drivers.ts'
 import type { UseListeners } from '../drivers/use-addresses.ts'
 import { InstanceFactory, type InstanceFactoryNeeds, type TimeLimits } from './instance-factory.ts'
@@ -52,7 +53,7 @@ export interface StoppedServices {
   save(names: readonly string[]): Promise<void>
 }
 
-export interface NodeServiceHostNeeds extends InstanceFactoryNeeds, LocalServicesNeeds {
+export interface NodeServiceHostNeeds extends InstanceFactoryNeeds, LocalServicesNeeds, Pick<DriverNeeds, 'projects'> {
   dispatch: MethodDispatcher
   caller: Caller & OwnCaller
   events: EventHub

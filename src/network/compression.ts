@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer'
 import { compressSync, uncompressSync } from 'lz4-napi'
+import { tryOr } from '../base/try-or.ts'
 import { LIMITS } from './swim/limits.ts'
 
 /** lz4-napi puts the uncompressed length before the block, 32 bits little-endian. */
@@ -17,11 +18,7 @@ export function decompress(block: Uint8Array): Uint8Array | undefined {
   // Checked before memory is allocated, because the length comes from the sender.
   const claimedBytes = asBuffer(block).readUInt32LE(0)
   if (claimedBytes > LIMITS.frameBytesMax || claimedBytes > block.length * LIMITS.compressionRatioMax) return undefined
-  try {
-    return uncompressSync(block)
-  } catch {
-    return undefined
-  }
+  return tryOr(() => uncompressSync(block), undefined)
 }
 
 function asBuffer(bytes: Uint8Array): Buffer {

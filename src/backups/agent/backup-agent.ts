@@ -29,12 +29,10 @@ export interface BackupAgentNeeds extends Omit<NodeBackupsNeeds, 'destinations'>
 }
 
 /** This node's part in the backups of service data, and in those of the coordinator. */
-export interface BackupAgent extends Pick<NodeBackups, 'load' | 'stop' | 'bundlesInUse' | 'restorer'> {
-  /** Methods of the built-in service `deploy_agent`. */
+export function createBackupAgent(needs: BackupAgentNeeds): {
+  backups: NodeBackups
   methods: NonNullable<ServiceDefinition['methods']>
-}
-
-export function createBackupAgent(needs: BackupAgentNeeds): BackupAgent {
+} {
   const { clock, identity, membership, calls } = needs
   const stream = <Item>(nodeId: NodeId, name: string, params: object, signal: AbortSignal) => {
     const context = contextOfNode(needs, identity, AGENT, TASK_IDLE_MS_MAX, signal)
@@ -51,10 +49,7 @@ export function createBackupAgent(needs: BackupAgentNeeds): BackupAgent {
   const backups = new NodeBackups({ ...needs, destinations })
   const internal = { public: true, requiredRole: 'admin', stream: true, timeoutMs: TASK_IDLE_MS_MAX } as const
   return {
-    load: () => backups.load(),
-    stop: () => backups.stop(),
-    bundlesInUse: () => backups.bundlesInUse(),
-    restorer: backups.restorer,
+    backups,
     methods: {
       run_backup_task: method({
         ...internal,

@@ -22,10 +22,8 @@ export async function serveVaults(directory: string, request: VaultRequest): Pro
 }
 
 async function readChunk(path: string, position: number): Promise<Buffer> {
-  const file = await open(path, 'r')
-  const { buffer, bytesRead } = await file
-    .read({ buffer: Buffer.allocUnsafe(VAULT_CHUNK_BYTES), position })
-    .finally(() => file.close())
+  await using file = await open(path, 'r')
+  const { buffer, bytesRead } = await file.read({ buffer: Buffer.allocUnsafe(VAULT_CHUNK_BYTES), position })
   return buffer.subarray(0, bytesRead)
 }
 

@@ -94,13 +94,8 @@ export class RepositoryFiles {
       for await (const files of this.list(type)) {
         for (const { name, size } of files) {
           const hash = createHash('sha256')
-          const file = await open(this.#pathOf(`${type}/${name}`))
-          try {
-            for (let length; (length = (await file.read(buffer)).bytesRead) > 0; )
-              hash.update(buffer.subarray(0, length))
-          } finally {
-            await file.close()
-          }
+          await using file = await open(this.#pathOf(`${type}/${name}`))
+          for (let length; (length = (await file.read(buffer)).bytesRead) > 0; ) hash.update(buffer.subarray(0, length))
           yield hash.digest('hex') === name ? { size } : { size, damaged: `${type}/${name}` }
         }
       }

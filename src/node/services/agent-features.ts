@@ -37,12 +37,13 @@ export function agentFeatures(node?: RealNode): AgentFeatures {
       return replicas
     },
     createTasks(needs) {
-      const backups =
+      const agent =
         node && createBackupAgent({ ...needs, idleMarkOf, completedMsOf, stateDirectory: node.stateDirectory })
+      const backups = agent?.backups
       const databases = new NodeDatabases({ ...needs, idleMarkOf, restorer: backups?.restorer })
       return {
         methods: {
-          ...backups?.methods,
+          ...agent?.methods,
           ...node?.buildMethods,
           ...volumeImportMethods({
             ...needs,

@@ -10,6 +10,7 @@ import type { Readable } from 'node:stream'
 import type { PeerCertificate, TLSSocket } from 'node:tls'
 import { TransportError } from '../../base/errors.ts'
 import { MTU_REMEDY, MTU_SYMPTOM } from '../../base/net/mtu-advice.ts'
+import { tryOr } from '../../base/try-or.ts'
 import { readBody } from '../body.ts'
 import { connectTls, unreachable } from './connect-tls.ts'
 import { exportKeyingMaterial, plainAddress } from '../connection-facts.ts'
@@ -148,11 +149,7 @@ class UnverifiedConnection {
 function decode(body: Buffer, contentType: string | undefined): unknown {
   const text = body.toString('utf8')
   if (!/^application\/([\w.-]+\+)?json\b/i.test(contentType ?? '')) return text
-  try {
-    return JSON.parse(text)
-  } catch {
-    return text
-  }
+  return tryOr<unknown>(() => JSON.parse(text), text)
 }
 
 /** Returns the certificates in the order in which the server sent them. Node.js lists the root as its own issuer, so the loop must stop there. */

@@ -226,13 +226,7 @@ function readPointer(path: string): ReleasePointer | undefined {
 /** Replaces the pointer atomically and durably, so a crash leaves either the old or the new version. */
 function writePointer(path: string, pointer: ReleasePointer): void {
   const temporary = `${path}.new`
-  const descriptor = openSync(temporary, 'w', 0o600)
-  try {
-    writeFileSync(descriptor, `${JSON.stringify(pointer, null, 2)}\n`)
-    fsyncSync(descriptor)
-  } finally {
-    closeSync(descriptor)
-  }
+  writeFileSync(temporary, `${JSON.stringify(pointer, null, 2)}\n`, { mode: 0o600, flush: true })
   renameSync(temporary, path)
   // Windows cannot fsync a directory.
   if (process.platform === 'win32') return

@@ -13,7 +13,7 @@ import type { TlsMaterial } from '../src/base/secrets/credentials.ts'
 import { silentLogger } from '../src/base/logging/log.ts'
 import type { PeerChannel } from '../src/base/cluster/peer.ts'
 import { systemClock, systemRandom } from '../src/platform/index.ts'
-import { createPeers, createTransport } from '../src/transport/index.ts'
+import { ChannelRegistry, Transport } from '../src/transport/index.ts'
 import { createTestAuthority, TestCredentials, TestRevocations } from '../test/unit/transport/certificates.ts'
 import { openSession } from './support/http2-session.ts'
 
@@ -56,8 +56,8 @@ function parts(nodeId: string, material: TlsMaterial) {
     credentials: new TestCredentials(material),
     revocations: new TestRevocations(),
   }
-  const transport = createTransport(needs, { bindAddress: '127.0.0.1', port: 0, cluster: CLUSTER })
-  const peers = createPeers({ ...needs, transport }, { nodeId, cluster: CLUSTER })
+  const transport = new Transport(needs, { bindAddress: '127.0.0.1', port: 0, cluster: CLUSTER })
+  const peers = new ChannelRegistry({ ...needs, transport }, { nodeId, cluster: CLUSTER })
   return { transport, peers }
 }
 

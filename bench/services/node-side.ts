@@ -10,7 +10,7 @@ import { ServiceManager, type RunnerEntry } from '../../src/runtime/index.ts'
 import { defineService } from '../../src/service/index.ts'
 import { familyOf } from '../../src/runtime/processes/linux-processes.ts'
 import type { ServiceProxy } from '../../src/service/sdk/index.ts'
-import { createPeers, createTransport } from '../../src/transport/index.ts'
+import { ChannelRegistry, Transport } from '../../src/transport/index.ts'
 import { StubMembership } from '../../test/unit/service/support/node.ts'
 import { TestCredentials, TestRevocations } from '../../test/unit/transport/certificates.ts'
 import { measure, type Round } from './driver/measure.ts'
@@ -60,8 +60,8 @@ serveSide(async ({ nodeId, material, other, ...setup }: NodeSetup) => {
     credentials: new TestCredentials(material),
     revocations: new TestRevocations(),
   }
-  const transport = createTransport(needs, { bindAddress: '127.0.0.1', port: 0, cluster: CLUSTER })
-  const peers = createPeers({ ...needs, transport }, { nodeId, cluster: CLUSTER })
+  const transport = new Transport(needs, { bindAddress: '127.0.0.1', port: 0, cluster: CLUSTER })
+  const peers = new ChannelRegistry({ ...needs, transport }, { nodeId, cluster: CLUSTER })
   const membership = new StubMembership(nodeId)
   const { program, stateDirectory, servicesDirectory, sdkUrl } = setup
   const options = { identity, sdkUrl, servicesDirectory, outside: { program, stateDirectory } }

@@ -5,7 +5,7 @@ import { freeBuffersEarly, systemClock, systemFiles, systemRandom } from '../../
 import { createAuthenticator } from '../../src/api/auth/authenticator.ts'
 import { createHttpApi } from '../../src/api/http-api.ts'
 import { ServiceManager } from '../../src/runtime/index.ts'
-import { createPeers, createTransport } from '../../src/transport/index.ts'
+import { ChannelRegistry, Transport } from '../../src/transport/index.ts'
 import { StubMembership } from '../../test/unit/service/support/node.ts'
 import { TestCredentials, TestRevocations } from '../../test/unit/transport/certificates.ts'
 
@@ -21,8 +21,8 @@ export function createBenchNode(nodeId: string, role: NodeRole, material: TlsMat
   freeBuffersEarly()
   const identity: NodeIdentity = { cluster: CLUSTER, role, nodeId }
   const tls = { ...needs, credentials: new TestCredentials(material), revocations: new TestRevocations() }
-  const transport = createTransport(tls, { bindAddress, port: 0, cluster: CLUSTER })
-  const peers = createPeers({ ...tls, transport }, { nodeId, cluster: CLUSTER })
+  const transport = new Transport(tls, { bindAddress, port: 0, cluster: CLUSTER })
+  const peers = new ChannelRegistry({ ...tls, transport }, { nodeId, cluster: CLUSTER })
   const membership = new StubMembership(nodeId)
   const manager = new ServiceManager({ ...needs, membership, peers }, { identity, sdkUrl: '' })
   return { identity, transport, peers, membership, manager }

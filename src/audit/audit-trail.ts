@@ -47,17 +47,10 @@ interface Waiting {
 }
 
 /**
- * Creates a node's audit log. Each line is chained to the previous one with a key from the vault. Records that arrive while the disk is busy
+ * A node's audit log. Each line is chained to the previous one with a key from the vault. Records that arrive while the disk is busy
  * share one sync.
  */
-export function createAuditTrail(
-  needs: AuditWriterNeeds,
-  options: AuditOptions,
-): AuditTrail & AuditReader & AuditFeed & Component {
-  return new ChainedAuditTrail(needs, options)
-}
-
-class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component {
+export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component {
   readonly name = 'audit'
   readonly mirrors: AuditMirrors
   readonly #clock: Clock
@@ -80,7 +73,7 @@ class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component
     this.mirrors = new StoredAuditMirrors(this.#writer.place, { ...bounds, ...options })
   }
 
-  async start(): Promise<void> {
+  async start(_signal?: AbortSignal): Promise<void> {
     const hasFiles = await this.#writer.hasFiles()
     const problems = await this.#writer.open()
     if (this.#isRestored && !hasFiles && problems.length > 0) {

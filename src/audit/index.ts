@@ -1,1 +1,1 @@
-export { createAuditTrail } from './audit-trail.ts'
+export { ChainedAuditTrail } from './audit-trail.ts'

@@ -1,10 +1,8 @@
-import type { Component } from '../base/component.ts'
 import type { Logger } from '../base/logging/log.ts'
 import type { Clock } from '../base/time.ts'
-import type { Cache } from './cache.ts'
+import { Cache } from './cache.ts'
 import { MemoryStore } from './memory-store.ts'
 import { RedisStore } from './redis-store.ts'
-import { StoreCache } from './store-cache.ts'
 import { TwoLevelStore } from './two-level-store.ts'
 
 export interface CacheNeeds {
@@ -29,11 +27,11 @@ const BYTES_MAX = 32 * 1024 * 1024
  * The cache starts and works even while Redis is unavailable.
  * @throws {CacheError} P2P_CACHE_URL_INVALID
  */
-export function createCache(needs: CacheNeeds, options: CacheOptions): Cache & Component {
+export function createCache(needs: CacheNeeds, options: CacheOptions): Cache {
   const { redisUrl, entriesMax = ENTRIES_MAX, bytesMax = BYTES_MAX } = options
   const memory = new MemoryStore(needs.clock, { entriesMax, bytesMax })
-  if (redisUrl === undefined) return new StoreCache(memory)
+  if (redisUrl === undefined) return new Cache(memory)
   const log = needs.log.child('Cache')
   const redisNeeds = { clock: needs.clock, log }
-  return new StoreCache(new TwoLevelStore(memory, (onInvalidate) => new RedisStore(redisNeeds, redisUrl, onInvalidate)))
+  return new Cache(new TwoLevelStore(memory, (onInvalidate) => new RedisStore(redisNeeds, redisUrl, onInvalidate)))
 }

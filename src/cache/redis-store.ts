@@ -2,11 +2,11 @@ import { Buffer } from 'node:buffer'
 import { messageOf } from '../base/errors.ts'
 import { tryParseJson } from '../base/json/parse-json.ts'
 import { ADDRESS_PREFIX } from './address.ts'
-import { type SharedServer, VALUE_BYTES_MAX } from './cache.ts'
+import { VALUE_BYTES_MAX } from './cache.ts'
 import { isRefusal, type RedisClient } from './redis-client.ts'
 import { redisRemedy } from './redis-remedy.ts'
 import { RedisLink, type RedisLinkNeeds, type RunOnRedis } from './redis-link.ts'
-import type { StoredText } from './store.ts'
+import type { SharedServer, StoredText } from './store.ts'
 import type { OnInvalidate, SharedStore } from './two-level-store.ts'
 
 /** Maximum number of deletes to queue while Redis is unavailable. If the limit is exceeded, all P2P Core keys are deleted on reconnect. */

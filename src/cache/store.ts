@@ -1,4 +1,11 @@
-import type { SharedServer } from './cache.ts'
+/** A cache server that nodes share. */
+export interface SharedServer {
+  /** `host:port/database`. */
+  server: string
+  isReady: boolean
+  /** Why the server is not in use, with a fix if one is known. */
+  problem?: string
+}
 
 /** A stored string and its remaining TTL. */
 export interface StoredText {

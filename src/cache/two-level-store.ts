@@ -1,6 +1,5 @@
-import type { SharedServer } from './cache.ts'
 import type { MemoryStore } from './memory-store.ts'
-import type { Store, StoredText } from './store.ts'
+import type { SharedServer, Store, StoredText } from './store.ts'
 
 /** Maximum lifetime of a local entry, in case an invalidation is lost. */
 const LOCAL_MS_MAX = 60_000

@@ -3,10 +3,10 @@ import type { NodeId } from '../base/cluster/identity.ts'
 import type { Logger } from '../base/logging/log.ts'
 import type { PeerChannel } from '../base/cluster/peer.ts'
 import { type Clock, delay } from '../base/time.ts'
-import type { MovablePeers } from '../transport/index.ts'
+import type { ChannelRegistry } from '../transport/index.ts'
 
 export interface ChannelRenewalNeeds {
-  peers: Pick<MovablePeers, 'untrusted' | 'move'>
+  peers: Pick<ChannelRegistry, 'untrusted' | 'move'>
   clock: Clock
   log: Logger
   /** Returns a member's `host:port` addresses, best first. */

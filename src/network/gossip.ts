@@ -102,51 +102,10 @@ export interface GossipStats {
 /** A member's last known state, for {@link Gossip.recall}. */
 export type FormerMember = Pick<Member, 'status' | 'incarnation' | 'sinceMs'> & { envelope: RecordEnvelope }
 
-/** This node's view of, and participation in, cluster membership. */
-export interface Gossip extends Membership {
-  /**
-   * Updates this node's record, signs it and announces it to the cluster. Rapid consecutive calls are coalesced. Services and addresses that
-   * do not fit are omitted.
-   * @throws {NetworkError} P2P_NETWORK_RECORD_INVALID if other nodes would reject the record, which is then left unchanged
-   */
-  update(patch: RecordPatch): void
-  /** Returns a member's addresses, best first, and the node ID that it must authenticate as. Undefined for an unknown member. */
-  targetOf(nodeId: NodeId): PeerTarget | undefined
-  /** Returns the configured seed addresses that have been reached, each with the node that responded. */
-  reachedSeeds(): Seed[]
-  /** Calls the listener when a reached seed is found to be out of date, or valid again. @returns a function that removes the listener */
-  onSeedsChange(listener: () => void): () => void
-  /** Returns the member state to persist across a restart of this node. Undefined for an unknown member. */
-  former(nodeId: NodeId): FormerMember | undefined
-  /** Restores a member that was dead or had left before this node restarted. The member is skipped if its gossip record fails verification. */
-  recall(member: FormerMember & { status: 'dead' | 'left' }): void
-  /**
-   * Announces that this node is leaving. Resolves once the announcement has been broadcast, or after one second. Nothing is announced
-   * afterwards.
-   */
-  leave(last?: RecordPatch): Promise<void>
-  timeoutFactor(nodeId: NodeId): number
-  stats(): GossipStats
-  /** Returns 16 hex digits that are identical on nodes with equal views. Suspicions are transient and are excluded. */
-  viewHash(): string
-}
-
-/** A node that can be given an initial view of the cluster, so that a simulation can start with a large cluster already running. */
-export interface Acquaintable {
-  /** Returns this node's member entry, for adding to other nodes' views. */
-  acquaintance(): KnownMember
-  /** Adds members as alive, without announcing them. */
-  introduce(members: Iterable<KnownMember>): void
-}
-
 const LEAVE_TIMEOUT_MS = 1_000
 
-/** Creates the membership component, which runs SWIM with the Lifeguard extensions over the peer channels (docs/internals/gossip.md). */
-export function createGossip(needs: GossipNeeds, options: GossipOptions): Gossip & Acquaintable & Component {
-  return new SwimGossip(needs, options)
-}
-
-class SwimGossip implements Gossip, Acquaintable, Component {
+/** This node's view of, and participation in, cluster membership. It runs SWIM with the Lifeguard extensions (docs/internals/gossip.md). */
+export class Gossip implements Membership, Component {
   readonly name = 'gossip'
   readonly #needs: GossipNeeds
   readonly #options: GossipOptions
@@ -278,12 +237,18 @@ class SwimGossip implements Gossip, Acquaintable, Component {
 
   // ---- Gossip ----
 
+  /**
+   * Updates this node's record, signs it and announces it to the cluster. Rapid consecutive calls are coalesced. Services and addresses that
+   * do not fit are omitted.
+   * @throws {NetworkError} P2P_NETWORK_RECORD_INVALID if other nodes would reject the record, which is then left unchanged
+   */
   update(patch: RecordPatch): void {
     if (!this.#own.update(patch)) return
     this.#members = undefined
     this.#own.announce()
   }
 
+  /** Returns a member's addresses, best first, and the node ID that it must authenticate as. Undefined for an unknown member. */
   targetOf(nodeId: NodeId): PeerTarget | undefined {
     const record = this.#swim?.get(nodeId)?.record
     return (
@@ -294,14 +259,17 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     )
   }
 
+  /** Returns the configured seed addresses that have been reached, each with the node that responded. */
   reachedSeeds(): Seed[] {
     return this.#seeds.reached()
   }
 
+  /** Calls the listener when a reached seed is found to be out of date, or valid again. @returns a function that removes the listener */
   onSeedsChange(listener: () => void): () => void {
     return this.#seedListeners.add(listener)
   }
 
+  /** Returns the member state to persist across a restart of this node. Undefined for an unknown member. */
   former(nodeId: NodeId): FormerMember | undefined {
     const state = this.#swim?.get(nodeId)
     if (!state) return undefined
@@ -309,7 +277,8 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     return { status, incarnation, sinceMs, envelope: state.signed.envelope }
   }
 
-  recall({ envelope, sinceMs, ...claim }: FormerMember): void {
+  /** Restores a member that was dead or had left before this node restarted. The member is skipped if its gossip record fails verification. */
+  recall({ envelope, sinceMs, ...claim }: FormerMember & { status: 'dead' | 'left' }): void {
     const signed = this.#open(envelope)
     if (!signed || !this.#swim) return
     const { nodeId } = signed.record
@@ -319,6 +288,10 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     this.#notify({ member: this.get(nodeId) as Member, previous })
   }
 
+  /**
+   * Announces that this node is leaving. Resolves once the announcement has been broadcast, or after one second. Nothing is announced
+   * afterwards.
+   */
   async leave(last?: RecordPatch): Promise<void> {
     if (!this.#isRunning) return
     this.#own.stop(last)
@@ -347,15 +320,18 @@ class SwimGossip implements Gossip, Acquaintable, Component {
     }
   }
 
+  /** Returns 16 hex digits that are identical on nodes with equal views. Suspicions are transient and are excluded. */
   viewHash(): string {
     return this.#swim?.viewHash ?? ''
   }
 
+  /** Returns this node's member entry, for adding to other nodes' views. */
   acquaintance(): KnownMember {
     const { signed, incarnation, nodeId, record } = (this.#swim as Swim).self
     return { signed, incarnation, hash: claimHash(nodeId, { incarnation, status: 'alive' }, record.recordVersion) }
   }
 
+  /** Adds members as alive, without announcing them, so that a simulation can start with a large cluster already running. */
   introduce(members: Iterable<KnownMember>): void {
     this.#swim?.introduce(members)
     this.#members = undefined

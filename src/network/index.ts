@@ -1,17 +1,10 @@
 export { betterAddresses, interfaceKind, localAddresses, orderForPeer } from './addresses.ts'
 export { INDISPENSABLE, type MethodPriority } from './fit-record.ts'
-export {
-  type Acquaintable,
-  createGossip,
-  type FormerMember,
-  type Gossip,
-  type GossipOptions,
-  type GossipStats,
-} from './gossip.ts'
+export { type FormerMember, Gossip, type GossipOptions, type GossipStats } from './gossip.ts'
 export { createMemberRevocations, type MemberRevocations, type RevocationSource } from './member-revocations.ts'
 export type { RecordPatch } from './own-record.ts'
-export { createPathMonitor } from './path-monitor.ts'
-export { createPathOptimiser } from './path-optimiser.ts'
+export { PathMonitor } from './path-monitor.ts'
+export { PathOptimiser } from './path-optimiser.ts'
 export {
   createRecordSigner,
   createRecordVerifier,

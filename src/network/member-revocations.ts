@@ -1,5 +1,4 @@
 import type { Component } from '../base/component.ts'
-import type { RevocationList } from '../base/secrets/credentials.ts'
 import { messageOf } from '../base/errors.ts'
 import type { NodeId } from '../base/cluster/identity.ts'
 import { leadershipOf, mayLead } from '../base/cluster/leader.ts'
@@ -9,14 +8,7 @@ import { isOnline, type Membership, type NodeRecord } from '../base/cluster/memb
 import { type Clock, delay } from '../base/time.ts'
 
 /** A worker's view of the certificates that the coordinators have revoked. */
-export interface MemberRevocations extends RevocationList {
-  /** Returns all known serials, oldest first. */
-  serials(): string[]
-  /** Adds serials that this node knows to be revoked. */
-  learn(serials: readonly string[]): void
-  /** Returns a component that, while running, watches the coordinators' gossip records for revocations. */
-  follow(membership: Membership, source?: RevocationSource): Component
-}
+export type MemberRevocations = ReturnType<typeof createMemberRevocations>
 
 /** Provides a coordinator's full revocation list, which may be too long for the coordinator's gossip record. */
 export interface RevocationSource {
@@ -36,24 +28,26 @@ const RETRY_MS = 5_000
  * coordinator stops listing it.
  * @param known serials known before this process started
  */
-export function createMemberRevocations(known: readonly string[] = []): MemberRevocations {
+export function createMemberRevocations(known: readonly string[] = []) {
   const revoked = new Set(known)
   const listeners = new Listeners()
 
-  function learn(serials: readonly string[] = []): void {
+  /** Adds serials that this node knows to be revoked. */
+  function learn(serials: readonly string[]): void {
     const before = revoked.size
     for (const serial of serials) revoked.add(serial)
     if (revoked.size !== before) listeners.emit()
   }
 
   return {
-    isRevoked: (serialHex) => revoked.has(serialHex),
+    isRevoked: (serialHex: string) => revoked.has(serialHex),
+    /** Returns all known serials, oldest first. */
     serials: () => [...revoked],
     learn,
-    onChange(listener) {
-      return listeners.add(listener)
-    },
-    follow: (membership, source) => new RecordFollower(membership, source, learn),
+    onChange: (listener: () => void) => listeners.add(listener),
+    /** Returns a component that, while running, watches the coordinators' gossip records for revocations. */
+    follow: (membership: Membership, source?: RevocationSource): Component =>
+      new RecordFollower(membership, source, learn),
   }
 }
 
@@ -71,7 +65,7 @@ class RecordFollower implements Component {
   readonly name = 'revocations'
   readonly #membership: Membership
   readonly #source: RevocationSource | undefined
-  readonly #learn: (serials?: readonly string[]) => void
+  readonly #learn: (serials: readonly string[]) => void
   readonly #progress = new Map<NodeId, Progress>()
   readonly #stopped = new AbortController()
   #unsubscribe: (() => void) | undefined
@@ -79,7 +73,7 @@ class RecordFollower implements Component {
   constructor(
     membership: Membership,
     source: RevocationSource | undefined,
-    learn: (serials?: readonly string[]) => void,
+    learn: (serials: readonly string[]) => void,
   ) {
     this.#membership = membership
     this.#source = source

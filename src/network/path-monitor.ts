@@ -1,5 +1,4 @@
 import { backoffMs } from '../base/async/backoff.ts'
-import type { Component } from '../base/component.ts'
 import { messageOf } from '../base/errors.ts'
 import type { NodeId } from '../base/cluster/identity.ts'
 import type { Logger } from '../base/logging/log.ts'
@@ -7,12 +6,12 @@ import type { PeerChannel, PeerTarget } from '../base/cluster/peer.ts'
 import { PATH_STATES, PATHS_MAX, type PathState, type PeerPath } from '../base/cluster/peer-paths.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
-import type { MovablePeers } from '../transport/index.ts'
+import type { ChannelRegistry } from '../transport/index.ts'
 import type { Gossip } from './gossip.ts'
 import { PeriodicDialler } from './periodic-dialler.ts'
 
 export interface PathMonitorNeeds {
-  peers: Pick<MovablePeers, 'get' | 'open' | 'move' | 'paths'>
+  peers: Pick<ChannelRegistry, 'get' | 'open' | 'move' | 'paths'>
   gossip: Pick<Gossip, 'self' | 'members' | 'targetOf' | 'update'>
   clock: Clock
   random: Random
@@ -31,14 +30,6 @@ const DIALS_MAX = 4
 /** Every member receives each update of a gossip record, so the minimum time between updates grows with the cluster. */
 const PUBLISH_MS_PER_MEMBER = 200
 
-/**
- * Keeps dialling the live peers to which this node has no confirmed direct path. A relayed channel moves as soon as either end can dial the
- * other. The remaining failures are published in this node's gossip record.
- */
-export function createPathMonitor(needs: PathMonitorNeeds): Component {
-  return new PathMonitor(needs)
-}
-
 interface WatchedPath {
   readonly state: PathState
   /** The peer's channel, process and addresses. Results are discarded when these change. */
@@ -47,7 +38,11 @@ interface WatchedPath {
   dueMs: number
 }
 
-class PathMonitor extends PeriodicDialler {
+/**
+ * Keeps dialling the live peers to which this node has no confirmed direct path. A relayed channel moves as soon as either end can dial the
+ * other. The remaining failures are published in this node's gossip record.
+ */
+export class PathMonitor extends PeriodicDialler {
   readonly name = 'path monitor'
   readonly #needs: PathMonitorNeeds
   #watched = new Map<NodeId, WatchedPath>()

@@ -1,5 +1,4 @@
 import { backoffMs } from '../base/async/backoff.ts'
-import type { Component } from '../base/component.ts'
 import { messageOf } from '../base/errors.ts'
 import type { NodeId } from '../base/cluster/identity.ts'
 import type { InterfaceFact } from '../base/net/interface-fact.ts'
@@ -7,12 +6,12 @@ import type { Logger } from '../base/logging/log.ts'
 import type { PeerChannel } from '../base/cluster/peer.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
-import type { MovablePeers } from '../transport/index.ts'
+import type { ChannelRegistry } from '../transport/index.ts'
 import { betterAddresses } from './addresses.ts'
 import { PeriodicDialler } from './periodic-dialler.ts'
 
 export interface PathOptimiserNeeds {
-  peers: Pick<MovablePeers, 'list' | 'move'>
+  peers: Pick<ChannelRegistry, 'list' | 'move'>
   clock: Clock
   random: Random
   log: Logger
@@ -32,15 +31,6 @@ const RETRY = { minMs: 20_000, maxMs: 600_000 }
 /** Maximum number of concurrent attempts. */
 const ATTEMPTS_MAX = 8
 
-/**
- * Moves channels back to the best network path. For example, a channel that fell back to the VPN while a cable was unplugged returns to the
- * LAN. Only the node that dialled a channel moves it. A failing path is retried with backoff, or immediately if either node's addresses
- * change.
- */
-export function createPathOptimiser(needs: PathOptimiserNeeds): Component {
-  return new PathOptimiser(needs)
-}
-
 interface Attempts {
   /** Addresses of both nodes at the time of the attempts. */
   conditions: string
@@ -48,7 +38,12 @@ interface Attempts {
   dueMs: number
 }
 
-class PathOptimiser extends PeriodicDialler {
+/**
+ * Moves channels back to the best network path. For example, a channel that fell back to the VPN while a cable was unplugged returns to the
+ * LAN. Only the node that dialled a channel moves it. A failing path is retried with backoff, or immediately if either node's addresses
+ * change.
+ */
+export class PathOptimiser extends PeriodicDialler {
   readonly name = 'path optimiser'
   readonly #needs: PathOptimiserNeeds
   readonly #attempts = new Map<NodeId, Attempts>()

@@ -1,17 +1,10 @@
 import type { NodeSigner, NodeVerifier } from '../base/secrets/credentials.ts'
 import { PUBLISHED_FEATURES } from '../base/cluster/member.ts'
-import type { Component } from '../base/component.ts'
 import type { NodeIdentity } from '../base/cluster/identity.ts'
 import { VERSION } from '../base/version.ts'
 import { createStartingHandler } from '../api/index.ts'
 import { type Cache, createCache } from '../cache/index.ts'
-import {
-  createGossip,
-  createRecordSigner,
-  createRecordVerifier,
-  type Gossip,
-  type MethodPriority,
-} from '../network/index.ts'
+import { createRecordSigner, createRecordVerifier, Gossip, type MethodPriority } from '../network/index.ts'
 import {
   createMachineFacts,
   systemClock as clock,
@@ -19,7 +12,7 @@ import {
   type MachineFacts,
 } from '../platform/index.ts'
 import { installedNodejs } from '../platform/os/index.ts'
-import { createPeers, createTransport, formatHostPort, type MovablePeers, type Transport } from '../transport/index.ts'
+import { ChannelRegistry, formatHostPort, Transport } from '../transport/index.ts'
 import { losesLargePackets } from './probe-mtu.ts'
 import { advertisedAddresses, interfacesOf } from './membership/advertised-addresses.ts'
 import { awaitAdmission } from './trust/await-admission.ts'
@@ -44,10 +37,10 @@ export interface ClusterAccess extends NodeStorage {
   coordination: LazyCoordination
   trust: Trust
   transport: Transport
-  peers: MovablePeers
+  peers: ChannelRegistry
   cache: Cache
   /** Created but not yet started: the node joins once its services are running. */
-  gossip: Gossip & Component
+  gossip: Gossip
   signer: NodeSigner
   verifier: NodeVerifier
   host: MachineFacts
@@ -93,7 +86,7 @@ export async function joinCluster(
   const channelNeeds = { clock, random, log, credentials, revocations }
 
   const transport = await stack.start(
-    createTransport(channelNeeds, { bindAddress: config.bindAddress, port: config.port, cluster }),
+    new Transport(channelNeeds, { bindAddress: config.bindAddress, port: config.port, cluster }),
   )
   transport.fallback(createStartingHandler(random, () => credentials.refusal()?.reason))
   const crl = async (issuer?: string) =>
@@ -123,7 +116,7 @@ export async function joinCluster(
     return isOneOfSeveral && reason.includes(serial) && !control.authority?.ca.revocations.isRevoked(serial)
   }
   const peers = await stack.start(
-    createPeers(
+    new ChannelRegistry(
       {
         ...channelNeeds,
         transport,
@@ -157,7 +150,7 @@ export async function joinCluster(
   ])
   const servers = [...databases, ...garage]
   let methodPriority: MethodPriority = () => 0
-  const gossip = createGossip(
+  const gossip = new Gossip(
     {
       peers,
       clock,

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { AuditFeed, AuditReader, AuditTrail } from '../base/logging/audit.ts'
 import type { NodeRole } from '../base/cluster/identity.ts'
 import { silentLogger } from '../base/logging/log.ts'
-import { createAuditTrail } from '../audit/index.ts'
+import { ChainedAuditTrail } from '../audit/index.ts'
 import { systemClock as clock, systemFiles as files, systemRandom as random } from '../platform/index.ts'
 import { restrictToOwner } from '../platform/os/index.ts'
 import { createRecovery, Vault, plotJoinKey, resolveUnlock, type UnlockKey } from '../storage/index.ts'
@@ -53,7 +53,7 @@ export async function openStorage(stack: ComponentStack, options: NodeOptions): 
   // Only coordinators need recovery: a worker's vault holds no state about other nodes.
   if (role === 'coordinator' && !hasEtcdMembership) await stack.start(recovery)
   const audit = await stack.start(
-    createAuditTrail(
+    new ChainedAuditTrail(
       { files, store: vault.store, clock, random, log },
       { directory: join(config.stateDirectory, 'audit'), isRestored: recovery.pendingSinceMs !== undefined },
     ),

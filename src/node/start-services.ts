@@ -1,5 +1,5 @@
 import { contextOfNode } from '../service/index.ts'
-import { createPathMonitor, createPathOptimiser } from '../network/index.ts'
+import { PathMonitor, PathOptimiser } from '../network/index.ts'
 import { systemClock as clock, systemRandom as random } from '../platform/index.ts'
 import { LogShipper } from '../telemetry/index.ts'
 import { interfacesOf } from './membership/advertised-addresses.ts'
@@ -30,7 +30,7 @@ export async function startServices(
     new LogShipper({ clock, random, log, spool: logSpool, calls: services, membership: gossip }, node.identity),
   )
   await stack.start(
-    createPathOptimiser({
+    new PathOptimiser({
       peers,
       clock,
       random,
@@ -39,7 +39,7 @@ export async function startServices(
       addressesOf: (peerId) => gossip.get(peerId)?.record.addresses ?? [],
     }),
   )
-  await stack.start(createPathMonitor({ peers, gossip, clock, random, log }))
+  await stack.start(new PathMonitor({ peers, gossip, clock, random, log }))
   const ask: AskCoordinator = (method, params, coordinator, signal) => {
     const context = contextOfNode({ clock, random }, node.identity, 'trust', TRUST_TIMEOUT_MS, signal)
     return services.call(`system/${method}`, params, context, coordinator)

@@ -3,9 +3,8 @@ import { silentLogger } from '../base/logging/log.ts'
 import type { NodeId, NodeRole } from '../base/cluster/identity.ts'
 import type { MemberEvent, MemberStatus, NodeRecord } from '../base/cluster/member.ts'
 import type { Random } from '../base/random.ts'
-import type { Component } from '../base/component.ts'
 import { VERSION } from '../base/version.ts'
-import { type Acquaintable, createGossip, type Gossip } from '../network/index.ts'
+import { Gossip } from '../network/index.ts'
 import type { ServiceProxy } from '../service/sdk/index.ts'
 import { SimulatedClock } from './simulated-clock.ts'
 import { LAN_CONDITIONS, type NetworkConditions, SimulatedNetwork } from './simulated-network.ts'
@@ -56,7 +55,7 @@ interface SimulatedNode {
   nodeId: NodeId
   role: NodeRole
   address: string
-  gossip: (Gossip & Acquaintable & Component) | undefined
+  gossip: Gossip | undefined
   servicesOf: ServicesOf | undefined
   services: SimulatedServices | undefined
   random: SimulatedRandom
@@ -154,7 +153,7 @@ export class SimulatedCluster {
     this.#disturb(nodeId)
     node.isStarved = false
     node.incarnations = new Map()
-    const gossip = createGossip(
+    const gossip = new Gossip(
       {
         peers,
         clock,

@@ -48,16 +48,7 @@ export interface ConnectionTrust {
 }
 
 /** Reads the facts of a TLS connection after its handshake. */
-export function connectionFacts(
-  socket: TLSSocket,
-  cluster: () => string,
-  trust: ConnectionTrust,
-  via?: PeerChannel,
-): ConnectionFacts {
-  return new TlsConnection(socket, cluster, trust, via)
-}
-
-class TlsConnection implements ConnectionFacts {
+export class TlsConnection implements ConnectionFacts {
   readonly remoteAddress: string
   readonly remotePort: number
   readonly via: PeerChannel | undefined
@@ -72,12 +63,12 @@ class TlsConnection implements ConnectionFacts {
   readonly #gateway: ReturnType<typeof gatewayOf>
   readonly #socket: TLSSocket
   readonly #cluster: () => string
-  readonly #notAfterMs: number
+  readonly notAfterMs: number
   readonly #trust: ConnectionTrust
   readonly #verifiedUnder: string
   #exported: Uint8Array | undefined
 
-  constructor(socket: TLSSocket, cluster: () => string, trust: ConnectionTrust, via: PeerChannel | undefined) {
+  constructor(socket: TLSSocket, cluster: () => string, trust: ConnectionTrust, via?: PeerChannel) {
     this.via = via
     this.remoteAddress = plainAddress(socket.remoteAddress)
     this.remotePort = socket.remotePort ?? 0
@@ -90,13 +81,9 @@ class TlsConnection implements ConnectionFacts {
     this.#gateway = this.#certificate && socket.authorized ? gatewayOf(this.#certificate) : undefined
     this.#socket = socket
     this.#cluster = cluster
-    this.#notAfterMs = this.#certificate?.validToDate.getTime() ?? 0
+    this.notAfterMs = this.#certificate?.validToDate.getTime() ?? 0
     this.#trust = trust
     this.#verifiedUnder = trust.issuers.trustPem
-  }
-
-  get notAfterMs(): number {
-    return this.#notAfterMs
   }
 
   get identity(): NodeIdentity | undefined {
@@ -110,7 +97,7 @@ class TlsConnection implements ConnectionFacts {
   #isValid(named: { cluster: string } | undefined): boolean {
     if (!named || named.cluster !== this.#cluster()) return false
     const { issuers, revocations, clock } = this.#trust
-    if (clock.wallMs() > this.#notAfterMs || !issuers.isTrusted(this.issuer, this.#verifiedUnder)) return false
+    if (clock.wallMs() > this.notAfterMs || !issuers.isTrusted(this.issuer, this.#verifiedUnder)) return false
     return !this.#serials.some((serial) => revocations.isRevoked(serial))
   }
 

@@ -19,7 +19,7 @@ import { messageOf, TransportError } from '../base/errors.ts'
 import type { Logger } from '../base/logging/log.ts'
 import type { PeerChannel } from '../base/cluster/peer.ts'
 import type { Clock, Timer } from '../base/time.ts'
-import { type ConnectionFacts, type ConnectionTrust, connectionFacts, plainAddress } from './connection-facts.ts'
+import { type ConnectionFacts, type ConnectionTrust, plainAddress, TlsConnection } from './connection-facts.ts'
 import type { HostPort } from './host-port.ts'
 import { Http2Connection } from './listen/http2-connection.ts'
 import { createHttpsServer, handshakeOptions, http1Limits, serverContext } from './listen/https-server.ts'
@@ -75,53 +75,18 @@ export interface ProtocolConnection {
 
 export type ProtocolHandler = (connection: ProtocolConnection) => void
 
-/**
- * The node's single port. It serves TLS with an optional client certificate, and negotiates HTTP/2 or HTTP/1.1 through ALPN. Handlers can be
- * registered before or after `start`. A request that matches no route goes to the fallback handler, or gets a 404 if there is no fallback
- * handler.
- */
-export interface Transport {
-  /** Returns the listening address. Valid only between `start` and `stop`. */
-  address(): HostPort
-  /** Registers a handler for one method and exact path. Matching requests bypass the fallback handler and its web framework. */
-  route(method: string, path: string, handler: RouteHandler): void
-  /** Serves `GET` on an exact path over plain HTTP. Other plain HTTP requests are directed to HTTPS. */
-  plainRoute(path: string, handler: PlainHandler): void
-  /** Passes connections that negotiate this ALPN name (peer channels) to the handler. */
-  protocol(name: string, handler: ProtocolHandler): void
-  /** Sets the handler for requests that match no route. */
-  fallback(handler: FallbackHandler): void
-  /**
-   * Registers a handler for HTTP/1.1 upgrades. Without one, upgrades are treated as ordinary requests.
-   * @param protocol the `Upgrade` header value to match; if omitted, the handler receives all unmatched upgrades
-   */
-  onUpgrade(handler: UpgradeHandler, protocol?: string): void
-  /** Serves HTTP/1.1 on a connection tunnelled from a gateway. Requests carry the client's address in {@link CLIENT_HEADER}. */
-  serve(connection: Duplex): void
-  /**
-   * Serves a TLS connection that arrives inside a channel. The client needs a certificate of this cluster. Only `protocol` and `onUpgrade`
-   * handlers are available, because other routes rely on the client's address.
-   */
-  accept(stream: Duplex, via: PeerChannel): void
-  /** Returns the connection details for a request received through `fallback` or `onUpgrade`. */
-  facts(request: IncomingMessage | Http2ServerRequest): ConnectionFacts
-}
-
-/**
- * Creates a node's TLS server. `start` throws P2P_TRANSPORT_PORT_TAKEN if the port is in use, and P2P_TRANSPORT_LISTEN_FAILED if the address
- * is not local or the port is privileged.
- */
-export function createTransport(needs: TransportNeeds, options: TransportOptions): Transport & Component {
-  return new TlsServer(needs, options)
-}
-
 /** One connection after its handshake. */
 interface Connection {
   readonly facts: ConnectionFacts
   cut(): void
 }
 
-class TlsServer implements Transport, Component {
+/**
+ * The node's single port. It serves TLS with an optional client certificate, and negotiates HTTP/2 or HTTP/1.1 through ALPN. Handlers can be
+ * registered before or after `start`. A request that matches no route goes to the fallback handler, or gets a 404 if there is no fallback
+ * handler.
+ */
+export class Transport implements Component {
   readonly name = 'transport'
   readonly #clock: Clock
   readonly #log: Logger
@@ -166,6 +131,7 @@ class TlsServer implements Transport, Component {
     this.#cluster = typeof cluster === 'string' ? () => cluster : cluster
   }
 
+  /** @throws P2P_TRANSPORT_PORT_TAKEN if the port is in use; P2P_TRANSPORT_LISTEN_FAILED if the address is not local or the port is privileged */
   async start(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const server = this.#createServer()
@@ -186,37 +152,47 @@ class TlsServer implements Transport, Component {
     return this.#stopping
   }
 
+  /** Returns the listening address. Valid only between `start` and `stop`. */
   address(): HostPort {
     const address = this.#server?.address() as AddressInfo | null | undefined
     assert(address, 'address() is only called while the transport is listening')
     return { host: address.address, port: address.port }
   }
 
+  /** Registers a handler for one method and exact path. Matching requests bypass the fallback handler and its web framework. */
   route(method: string, path: string, handler: RouteHandler): void {
     const key = `${method} ${path}`
     assert(!this.#routes.has(key), `${key} is registered once`)
     this.#routes.set(key, handler)
   }
 
+  /** Serves `GET` on an exact path over plain HTTP. Other plain HTTP requests are directed to HTTPS. */
   plainRoute(path: string, handler: PlainHandler): void {
     this.#plainHttp.route(path, handler)
   }
 
+  /** Passes connections that negotiate this ALPN name (peer channels) to the handler. */
   protocol(name: string, handler: ProtocolHandler): void {
     assert(!this.#protocolHandlers.has(name), `${name} is registered once`)
     this.#protocolHandlers.set(name, handler)
   }
 
+  /** Sets the handler for requests that match no route. */
   fallback(handler: FallbackHandler): void {
     this.#fallback = handler
   }
 
+  /**
+   * Registers a handler for HTTP/1.1 upgrades. Without one, upgrades are treated as ordinary requests.
+   * @param protocol the `Upgrade` header value to match; if omitted, the handler receives all unmatched upgrades
+   */
   onUpgrade(handler: UpgradeHandler, protocol = ''): void {
     assert(!this.#upgradeHandlers.has(protocol), 'a protocol has one upgrade handler')
     this.#upgradeHandlers.set(protocol, handler)
     if (this.#upgradeHandlers.size === 1) this.#server?.on('upgrade', this.#admitUpgrade)
   }
 
+  /** Returns the connection details for a request received through `fallback` or `onUpgrade`. */
   facts(request: IncomingMessage | Http2ServerRequest): ConnectionFacts {
     const facts =
       'stream' in request ? this.#factsOfStream.get(request.stream) : this.#http1Connections.get(request.socket)?.facts
@@ -224,6 +200,7 @@ class TlsServer implements Transport, Component {
     throw new TransportError('P2P_TRANSPORT_CHANNEL_CLOSED', 'The connection for this request is closed.')
   }
 
+  /** Serves HTTP/1.1 on a connection tunnelled from a gateway. Requests carry the client's address in {@link CLIENT_HEADER}. */
   serve(connection: Duplex): void {
     connection.once('close', () => this.#http1Connections.delete(connection))
     this.#tunnelled ??= createTunnelledHttp(
@@ -237,10 +214,14 @@ class TlsServer implements Transport, Component {
     this.#tunnelled.emit('connection', connection)
   }
 
+  /**
+   * Serves a TLS connection that arrives inside a channel. The client needs a certificate of this cluster. Only `protocol` and `onUpgrade`
+   * handlers are available, because other routes rely on the client's address.
+   */
   accept(stream: Duplex, via: PeerChannel): void {
     const options = handshakeOptions(this.#credentials.current(), this.#limits, () => this.#protocolHandlers.keys())
     acceptStream(stream, options, (socket) => {
-      this.#factsOfCarried.set(socket, connectionFacts(socket, this.#cluster, this.#trust, via))
+      this.#factsOfCarried.set(socket, new TlsConnection(socket, this.#cluster, this.#trust, via))
       if (socket.authorized && socket.alpnProtocol !== 'h2' && !this.#stopping)
         this.#server?.emit('secureConnection', socket)
       else socket.destroy()
@@ -289,7 +270,7 @@ class TlsServer implements Transport, Component {
   /** @returns false if the connection should be served as HTTP */
   #takeConnection(socket: TLSSocket): boolean {
     if (socket.alpnProtocol === 'h2') return false
-    const facts = this.#factsOfCarried.get(socket) ?? connectionFacts(socket, this.#cluster, this.#trust)
+    const facts = this.#factsOfCarried.get(socket) ?? new TlsConnection(socket, this.#cluster, this.#trust)
     const handler = this.#protocolHandlers.get(socket.alpnProtocol || '')
     if (handler) {
       socket.on('error', () => socket.destroy())
@@ -309,7 +290,7 @@ class TlsServer implements Transport, Component {
 
   #onSession(session: ServerHttp2Session): void {
     if (this.#sockets.isSurplus(session.socket)) this.#surplusSessions.add(session)
-    const facts = connectionFacts(session.socket as TLSSocket, this.#cluster, this.#trust)
+    const facts = new TlsConnection(session.socket as TLSSocket, this.#cluster, this.#trust)
     this.#sessions.set(session, new Http2Connection(session, facts, this.#clock))
     session.once('close', () => this.#sessions.delete(session))
   }

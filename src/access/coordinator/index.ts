@@ -1,4 +1,4 @@
-export { createTokenIssuer, type TokenIssuer } from '../tokens/token-issuer.ts'
+export { TokenIssuer } from '../tokens/token-issuer.ts'
 export { createFetchJson } from '../oidc/oidc-fetch.ts'
 export { createOidc, type Oidc } from '../oidc/oidc.ts'
 export { projectAudience } from '../rights/rights.ts'

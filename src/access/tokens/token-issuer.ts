@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { Listeners } from '../../base/async/listeners.ts'
 import { toBase64Url } from '../../base/binary/bytes.ts'
 import type { Component } from '../../base/component.ts'
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
@@ -74,11 +75,6 @@ interface StoredCredential {
 const PUBLISHED_REVOCATIONS_MAX = 150
 const CREDENTIAL_KEY = 'auth/credentials/operator'
 
-/** @param options.cluster the issuer named in the tokens */
-export function createTokenIssuer(needs: TokenIssuerNeeds, options: { cluster: string }): TokenIssuer {
-  return new TokenIssuer(needs, options.cluster)
-}
-
 /** Issues and revokes access tokens. Coordinator only. */
 export class TokenIssuer implements Component {
   readonly name = 'token-issuer'
@@ -91,10 +87,11 @@ export class TokenIssuer implements Component {
   readonly #credentials = new Map<string, StoredCredential>()
   #verifier: TokenVerifier | undefined
   readonly #links: LoginLinks
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners = new Listeners()
   #unsubscribe: (() => void) | undefined
 
-  constructor(needs: TokenIssuerNeeds, cluster: string) {
+  /** @param options.cluster the issuer named in the tokens */
+  constructor(needs: TokenIssuerNeeds, { cluster }: { cluster: string }) {
     this.#needs = needs
     this.#cluster = cluster
     this.#log = needs.log.child('Auth')
@@ -127,7 +124,7 @@ export class TokenIssuer implements Component {
     if (recovery?.pendingSinceMs === undefined || recovery.number === this.#key?.recovery) return
     this.#key = await replaceSigningKey(store, random, recovery.number)
     this.#log.info('Invalidated access tokens issued before the restore')
-    for (const listener of this.#listeners) listener()
+    this.#listeners.emit()
   }
 
   /**
@@ -151,10 +148,10 @@ export class TokenIssuer implements Component {
   /** Calls the listener when {@link publicKeys} changes. @returns a function that unsubscribes */
   onKeysChange(listener: () => void): () => void {
     const unsubscribe = this.#revoked.onChange(listener)
-    this.#listeners.add(listener)
+    const remove = this.#listeners.add(listener)
     return () => {
       unsubscribe()
-      this.#listeners.delete(listener)
+      remove()
     }
   }
 

@@ -1,13 +1,13 @@
 import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Logger } from '../../base/logging/log.ts'
-import { type MovablePeers, splice, type Transport } from '../../transport/index.ts'
+import { type ChannelRegistry, splice, type Transport } from '../../transport/index.ts'
 import { FORWARD_PROTOCOL, NODE_HEADER } from './tunnel-protocol.ts'
 import { acceptTunnels } from './upgrade-to-tunnels.ts'
 
 export interface TunnelForwarderNeeds {
   transport: Pick<Transport, 'onUpgrade' | 'facts'>
-  paths: Pick<MovablePeers['paths'], 'stream'>
+  paths: Pick<ChannelRegistry['paths'], 'stream'>
   log: Logger
 }
 

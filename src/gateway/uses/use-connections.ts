@@ -3,7 +3,7 @@ import type { RevocationList } from '../../base/secrets/credentials.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { PeerChannel, PeerTarget } from '../../base/cluster/peer.ts'
 import { type Clock, withDeadline } from '../../base/time.ts'
-import type { MovablePeers } from '../../transport/index.ts'
+import type { ChannelRegistry } from '../../transport/index.ts'
 import { type Dialled, TunnelPool } from '../tunnel/tunnel-pool.ts'
 import { SERVICE_HEADER } from '../tunnel/tunnel-protocol.ts'
 import { upgradeToTunnels } from '../tunnel/upgrade-to-tunnels.ts'
@@ -17,7 +17,7 @@ const DETOURS = { direct: 0, insideChannel: 1, relayed: 2 }
 export interface UseConnectionsNeeds {
   clock: Clock
   revocations: RevocationList
-  peers: Pick<MovablePeers, 'connect' | 'paths' | 'get' | 'onOpen'>
+  peers: Pick<ChannelRegistry, 'connect' | 'paths' | 'get' | 'onOpen'>
   targetOf: (nodeId: NodeId) => PeerTarget
 }
 
@@ -79,7 +79,7 @@ export class UseConnections {
   async #dial(nodeId: NodeId, detoursMax: number): Promise<VerifiedPath> {
     const { peers, targetOf } = this.#needs
     const target = targetOf(nodeId)
-    const dialWith = (connect: MovablePeers['connect']): Promise<VerifiedPath> =>
+    const dialWith = (connect: ChannelRegistry['connect']): Promise<VerifiedPath> =>
       this.#step(async (signal) => {
         const { socket, serial, notAfterMs, via } = await connect(target, PROTOCOLS, signal)
         const carried = via?.peer.nodeId === nodeId ? DETOURS.insideChannel : DETOURS.relayed

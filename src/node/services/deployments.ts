@@ -17,7 +17,7 @@ import {
   layersOf,
 } from '../../bundles/index.ts'
 import { createArtifactExchange, DeployAgent, deploymentsIn } from '../../deploy/index.ts'
-import { createUpgradeAgent } from '../../upgrades/agent/upgrade-agent.ts'
+import { UpgradeAgent } from '../../upgrades/agent/upgrade-agent.ts'
 import { EngineBuilds } from '../../builds/agent/engine/engine-builds.ts'
 import { NodeBuilds } from '../../builds/agent/node-builds.ts'
 import { createServiceData, installationId } from '../../data/index.ts'
@@ -226,7 +226,7 @@ export async function createDeployments(
       ?.assignments.flatMap(deploymentsIn)
       .some(({ artifact }) => artifact === digest) ?? false
   const describe = contractReader({ artifacts, folders, host: services.host, isPlanned, loading })
-  const upgradeAgent = createUpgradeAgent(
+  const upgradeAgent = new UpgradeAgent(
     {
       ...common,
       control: program,

@@ -7,12 +7,12 @@ import { roundTo } from '../../base/text/rounded.ts'
 import { abortAfter, type Clock } from '../../base/time.ts'
 import type { Gossip } from '../../network/index.ts'
 import { method } from '../../service/index.ts'
-import { respondsToSmallRequest, type MovablePeers, parseHostPort } from '../../transport/index.ts'
+import { type ChannelRegistry, parseHostPort, respondsToSmallRequest } from '../../transport/index.ts'
 
 export interface PingNeeds {
   clock: Clock
   gossip: Pick<Gossip, 'self' | 'targetOf'>
-  peers: Pick<MovablePeers, 'open' | 'move' | 'ping' | 'paths'>
+  peers: Pick<ChannelRegistry, 'open' | 'move' | 'ping' | 'paths'>
 }
 
 const REPLY_MS_MAX = 2_000

@@ -4,7 +4,7 @@ import type { NodeId, NodeRole } from '../../base/cluster/identity.ts'
 import { REVOKED_SERIALS_MAX } from '../../base/cluster/member.ts'
 import type { Recovery } from '../../base/cluster/recovery.ts'
 import { isDiskFull } from '../../base/system/system-errors.ts'
-import { createTokenIssuer, createUserServices, type TokenIssuer } from '../../access/coordinator/index.ts'
+import { createUserServices, TokenIssuer } from '../../access/coordinator/index.ts'
 import type { HttpApiNeeds } from '../../api/index.ts'
 import type { Gossip } from '../../network/index.ts'
 import type { Enrolment, TrustAdmin } from '../../pki/contract/enrolment.ts'
@@ -98,7 +98,7 @@ export async function startAuthority(
   const revocationLog = new RevocationLog({ ca, bans })
   const caRotation = new CaRotationDriver({ ...needs, ca, nodeId: config.nodeId })
   const acme = await stack.start(new AcmeServer({ ...needs, ca, recovery, probes: createChallengeProbes() }))
-  const tokenIssuer = await stack.start(createTokenIssuer({ ...needs, recovery }, { cluster: ca.cluster }))
+  const tokenIssuer = await stack.start(new TokenIssuer({ ...needs, recovery }, { cluster: ca.cluster }))
   const people = await stack.start(
     createUserServices({ ...needs, tokens: tokenIssuer, recovery }, { cluster: ca.cluster }),
   )

@@ -4,7 +4,7 @@ import type { MemberEvent } from '../../base/cluster/member.ts'
 import type { PeerChannel } from '../../base/cluster/peer.ts'
 import type { Clock } from '../../base/time.ts'
 import { type Gossip, type RecordPatch, renewUntrustedChannels } from '../../network/index.ts'
-import type { MovablePeers } from '../../transport/index.ts'
+import type { ChannelRegistry } from '../../transport/index.ts'
 import type { Trust } from './trust.ts'
 
 /** Returns the certificate and trust fields of the node's gossip record. Coordinators use these fields to track the progress of a CA rotation. */
@@ -21,7 +21,7 @@ const EXPIRY_CHECK_MS = 1_000
 
 export interface CertificatePublisherNeeds {
   gossip: Gossip
-  peers: Pick<MovablePeers, 'untrusted' | 'move' | 'list' | 'get'>
+  peers: Pick<ChannelRegistry, 'untrusted' | 'move' | 'list' | 'get'>
   clock: Clock
   log: Logger
   trust: Pick<Trust, 'credentials' | 'revocations'>

@@ -73,43 +73,7 @@ export interface PeersOptions {
   limits?: Partial<PeersLimits>
 }
 
-/** Peers whose channels can move to another network path. */
-export interface MovablePeers extends ReleasablePeers {
-  /**
-   * Replaces a working channel with a new channel to one of the given addresses. Calls in flight complete on the old channel, which closes
-   * after `moveGraceMs`. The new channel is direct, unless the old one is relayed and no longer trusted.
-   * @returns the channel now in use, which may be one that the peer opened first
-   * @throws the same errors as {@link ReleasablePeers.open}, in which case the old channel stays in use
-   */
-  move(channel: PeerChannel, addresses: readonly string[], signal?: AbortSignal): Promise<PeerChannel>
-  /**
-   * Returns the channels whose peer is no longer trusted. That is the case if the peer's certificate expired with no known renewal, or if its
-   * CA was revoked or no longer chains to a trusted root.
-   */
-  untrusted(): PeerChannel[]
-  /**
-   * Opens a mutual TLS connection to a node by the best path: directly, inside the channel to that node, or through a relay.
-   * @param protocols the ALPN names to offer
-   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, P2P_TRANSPORT_IDENTITY_MISMATCH
-   */
-  connect(target: PeerTarget, protocols: readonly string[], signal: AbortSignal): Promise<PeerConnection>
-  /** The individual paths that `connect` chooses from. */
-  readonly paths: Pick<PathFinder, 'direct' | 'stream' | 'hasFailed' | 'watchRelay'>
-  /** Whether the peer replies to a ping on this channel within `limitMs`. */
-  ping(channel: PeerChannel, limitMs: number): Promise<boolean>
-  /** Closes a peer's channel, and refuses all further ones until the peer's process restarts. The peer is told the reason. */
-  refuseProcess(channel: PeerChannel, reason: string): void
-}
-
 const PROTOCOLS = [CHANNEL_PROTOCOL]
-
-/**
- * Creates the channel registry, which dials, accepts and mutually verifies peers and keeps at most one active channel per peer
- * (docs/internals/transport.md).
- */
-export function createPeers(needs: PeersNeeds, options: PeersOptions): MovablePeers & Component {
-  return new ChannelRegistry(needs, options)
-}
 
 /**
  * An open channel. `peerDial` identifies the last request that the peer is known to have made before the channel opened. It is used to
@@ -132,7 +96,8 @@ interface VerifiedPeer {
   verifiedUnder: string
 }
 
-class ChannelRegistry implements MovablePeers, Component {
+/** Dials, accepts and mutually verifies peers, and keeps at most one active channel per peer (docs/internals/transport.md). */
+export class ChannelRegistry implements ReleasablePeers, Component {
   readonly name = 'peers'
   readonly #needs: PeersNeeds
   readonly #clock: Clock
@@ -141,6 +106,7 @@ class ChannelRegistry implements MovablePeers, Component {
   readonly #cluster: () => string
   readonly #limits: PeersLimits
   readonly #relay: Relay
+  /** The individual paths that `connect` chooses from. */
   readonly paths: PathFinder
 
   readonly #handlers: (FrameHandler | undefined)[] = []
@@ -221,20 +187,33 @@ class ChannelRegistry implements MovablePeers, Component {
     return this.#dialOnce(key, (ended) => this.#dial(this.#connect(target, ended), undefined, ended)).join(signal)
   }
 
+  /**
+   * Replaces a working channel with a new channel to one of the given addresses. Calls in flight complete on the old channel, which closes
+   * after `moveGraceMs`. The new channel is direct, unless the old one is relayed and no longer trusted.
+   * @returns the channel now in use, which may be one that the peer opened first
+   * @throws the same errors as {@link ReleasablePeers.open}, in which case the old channel stays in use
+   */
   move(channel: PeerChannel, addresses: readonly string[], signal?: AbortSignal): Promise<PeerChannel> {
     if (!this.#isRunning) return Promise.reject(this.#stopped())
     const target = { nodeId: channel.peer.nodeId, addresses }
     return this.#move(channel, target, channel.relay !== undefined && this.untrusted().includes(channel)).join(signal)
   }
 
+  /**
+   * Opens a mutual TLS connection to a node by the best path: directly, inside the channel to that node, or through a relay.
+   * @param protocols the ALPN names to offer
+   * @throws {TransportError} P2P_TRANSPORT_UNREACHABLE, P2P_TRANSPORT_IDENTITY_MISMATCH
+   */
   connect(target: PeerTarget, protocols: readonly string[], signal: AbortSignal): Promise<PeerConnection> {
     return this.#isRunning ? this.paths.best(target, protocols, signal, 'tunnels') : Promise.reject(this.#stopped())
   }
 
+  /** Whether the peer replies to a ping on this channel within `limitMs`. */
   async ping(channel: PeerChannel, limitMs: number): Promise<boolean> {
     return channel instanceof Channel && channel.answers(limitMs)
   }
 
+  /** Closes a peer's channel, and refuses all further ones until the peer's process restarts. The peer is told the reason. */
   refuseProcess(channel: PeerChannel, reason: string): void {
     const { nodeId } = channel.peer
     const current = this.#channels.get(nodeId)
@@ -584,6 +563,10 @@ class ChannelRegistry implements MovablePeers, Component {
     }
   }
 
+  /**
+   * Returns the channels whose peer is no longer trusted. That is the case if the peer's certificate expired with no known renewal, or if its
+   * CA was revoked or no longer chains to a trusted root.
+   */
   untrusted(): PeerChannel[] {
     const wallMs = this.#clock.wallMs()
     return [...this.#channels.values()].flatMap(({ channel, verified: { issuer, notAfterMs, verifiedUnder } }) => {

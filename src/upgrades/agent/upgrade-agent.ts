@@ -52,13 +52,6 @@ interface UpgradeRequest extends ReleaseVersion {
   upgrade: string
 }
 
-export function createUpgradeAgent(
-  needs: UpgradeAgentNeeds,
-  options: { identity: NodeIdentity; softwareVersion: string },
-): UpgradeAgent {
-  return new UpgradeAgent(needs, options)
-}
-
 /** Switches this node to another release at a coordinator's request and reports the result. */
 export class UpgradeAgent implements Component {
   readonly name = 'program-agent'

@@ -1,17 +1,10 @@
-import type { Component } from '../../../src/base/component.ts'
 import type { ControlStore } from '../../../src/base/store/control-store.ts'
 import type { NodeSigner, NodeVerifier, RevocationList } from '../../../src/base/secrets/credentials.ts'
 import type { NodeId, NodeRole } from '../../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { ReleasablePeers } from '../../../src/base/cluster/peer.ts'
 import type { Clock } from '../../../src/base/time.ts'
-import {
-  createGossip,
-  createRecordSigner,
-  createRecordVerifier,
-  type VerifiedChains,
-  type Gossip,
-} from '../../../src/network/index.ts'
+import { createRecordSigner, createRecordVerifier, Gossip, type VerifiedChains } from '../../../src/network/index.ts'
 import type { CredentialRenewer } from '../../../src/pki/index.ts'
 import { SimulatedDisk, SimulatedRandom } from '../../../src/testing/index.ts'
 import type { Vault } from '../../../src/storage/index.ts'
@@ -45,7 +38,7 @@ export class Machine {
   /** Set once its process has a certificate. */
   identity: Identity | undefined
   /** Set once its process has joined the cluster. */
-  gossip: (Gossip & Component) | undefined
+  gossip: Gossip | undefined
   /** Aborted when the power is cut. */
   power = new AbortController()
   /** The fingerprint it displays while waiting for approval. */
@@ -126,7 +119,7 @@ export class Machine {
       certificateSerial: credentials.certificate().serial,
       trustedRoots: credentials.trust().roots,
     })
-    const gossip = createGossip(
+    const gossip = new Gossip(
       { clock, peers, random, log: silentLogger, signer, verifier, revocations, interfaces: () => [] },
       {
         nodeId: this.nodeId,

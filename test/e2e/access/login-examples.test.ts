@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
-import { createTokenIssuer } from '../../../src/access/coordinator/index.ts'
+import { TokenIssuer } from '../../../src/access/coordinator/index.ts'
 import { silentLogger as log } from '../../../src/base/logging/log.ts'
 import { systemClock as clock, systemRandom as random } from '../../../src/platform/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
@@ -20,7 +20,7 @@ const PAGE = readFileSync(join(root, 'docs/reference/authentication.md'), 'utf8'
 
 /** Returns the documented example in this language, pointed at a test key server, and assertions for it to verify. */
 async function prepare(t: TestContext, language: string) {
-  const tokens = createTokenIssuer({ store: new MemoryStore(), clock, random, log }, { cluster: 'c1' })
+  const tokens = new TokenIssuer({ store: new MemoryStore(), clock, random, log }, { cluster: 'c1' })
   await tokens.start(new AbortController().signal)
   const server = createServer((_request, response) => void response.end(tokens.publicKeys())).listen(0, '127.0.0.1')
   await once(server, 'listening')

@@ -11,9 +11,9 @@ import { createClient } from 'redis'
 import { type LogEntry, silentLogger } from '../../../src/base/logging/log.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import type { Component } from '../../../src/base/component.ts'
-import { type Cache, createCache } from '../../../src/cache/index.ts'
+import { Cache } from '../../../src/cache/cache.ts'
+import { createCache } from '../../../src/cache/index.ts'
 import { RedisStore } from '../../../src/cache/redis-store.ts'
-import { StoreCache } from '../../../src/cache/store-cache.ts'
 import { createLogger, systemClock } from '../../../src/platform/index.ts'
 import { cacheContract, type OpenedCache } from '../../contract/cache.ts'
 import { checkRedis } from '../../../src/machines/client/doctor/redis-check.ts'
@@ -194,7 +194,7 @@ async function opened(cache: Cache & Component): Promise<OpenedCache> {
 
 if (!skip) {
   const needs = { clock: NO_OUTAGE, log: silentLogger }
-  cacheContract('redis', () => opened(new StoreCache(new RedisStore(needs, server.url))))
+  cacheContract('redis', () => opened(new Cache(new RedisStore(needs, server.url))))
   cacheContract('two-level', () => opened(createCache(needs, { redisUrl: server.url })))
 }
 

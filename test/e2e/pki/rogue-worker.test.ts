@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import type { PeerChannel } from '../../../src/base/cluster/peer.ts'
 import { type ApiRequest, callApi } from '../../../src/client/session/api-client.ts'
-import { createGossip, createRecordSigner, createRecordVerifier } from '../../../src/network/index.ts'
+import { createRecordSigner, createRecordVerifier, Gossip } from '../../../src/network/index.ts'
 import type { CredentialRenewer } from '../../../src/pki/index.ts'
 import { dialUnverified } from '../../../src/transport/index.ts'
 import { certifyWorker, openPeersOf } from '../support/certified-worker.ts'
@@ -65,7 +65,7 @@ async function claim(
 ) {
   const { transport, peers, cluster, needs } = await openPeersOf(t, identity)
   const verifier = createRecordVerifier(needs)
-  const gossip = createGossip(
+  const gossip = new Gossip(
     { ...needs, peers, signer: createRecordSigner(identity), verifier, interfaces: () => [] },
     {
       ...claimed,

@@ -2,7 +2,7 @@ import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { RevocationList } from '../../../src/base/secrets/credentials.ts'
 import { createWorkerCredentials, type CredentialRenewer } from '../../../src/pki/index.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
-import { createPeers, createTransport, dialUnverified } from '../../../src/transport/index.ts'
+import { ChannelRegistry, dialUnverified, Transport } from '../../../src/transport/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 import type { Cleanup } from './node-process.ts'
 
@@ -38,8 +38,8 @@ const REVOKES_NOTHING: RevocationList = { isRevoked: () => false, onChange: () =
 export async function openPeersOf(t: Cleanup, identity: Pick<CredentialRenewer, 'current' | 'onChange' | 'identity'>) {
   const { cluster, nodeId } = identity.identity()
   const needs = { ...realNeeds, credentials: identity, revocations: REVOKES_NOTHING }
-  const transport = createTransport(needs, { bindAddress: '127.0.0.1', port: 0, cluster })
-  const peers = createPeers({ ...needs, transport }, { nodeId, cluster })
+  const transport = new Transport(needs, { bindAddress: '127.0.0.1', port: 0, cluster })
+  const peers = new ChannelRegistry({ ...needs, transport }, { nodeId, cluster })
   const { signal } = new AbortController()
   await transport.start(signal)
   await peers.start(signal)

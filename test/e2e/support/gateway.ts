@@ -22,7 +22,7 @@ import { connectLocally } from '../../../src/platform/os/index.ts'
 import type { ServiceState } from '../../../src/runtime/index.ts'
 import type { Caller } from '../../../src/service/index.ts'
 import { createRecovery } from '../../../src/storage/index.ts'
-import { createTransport } from '../../../src/transport/index.ts'
+import { Transport } from '../../../src/transport/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { TestLog } from '../../unit/transport/nodes.ts'
@@ -69,7 +69,7 @@ export async function startTestGateway(
   const credentials = { current: () => material, onChange: () => () => {} }
   const { revocations } = ca
 
-  const transport = createTransport(
+  const transport = new Transport(
     { clock, log: silentLogger, credentials, revocations },
     { bindAddress: '127.0.0.1', port: 0, cluster },
   )

@@ -13,7 +13,7 @@ import { systemClock, systemFiles, systemRandom } from '../../../src/platform/in
 import { ServiceManager } from '../../../src/runtime/index.ts'
 import { LogStore, storeThreads } from '../../../src/telemetry/coordinator/index.ts'
 import { LogShipper, LogSpool } from '../../../src/telemetry/index.ts'
-import { createPeers, createTransport } from '../../../src/transport/index.ts'
+import { ChannelRegistry, Transport } from '../../../src/transport/index.ts'
 import { StubMembership } from '../../unit/service/support/node.ts'
 import { createTestAuthority, TestCredentials, TestRevocations } from '../../unit/transport/certificates.ts'
 import { eventually } from '../support/node-process.ts'
@@ -44,8 +44,8 @@ class KnownPort extends StubMembership {
 
 function createNode(identity: NodeIdentity, material: TlsMaterial) {
   const tls = { ...needs, credentials: new TestCredentials(material), revocations: new TestRevocations() }
-  const transport = createTransport(tls, { bindAddress: '127.0.0.1', port: 0, cluster: CLUSTER })
-  const peers = createPeers({ ...tls, transport }, { nodeId: identity.nodeId, cluster: CLUSTER })
+  const transport = new Transport(tls, { bindAddress: '127.0.0.1', port: 0, cluster: CLUSTER })
+  const peers = new ChannelRegistry({ ...tls, transport }, { nodeId: identity.nodeId, cluster: CLUSTER })
   const membership = new KnownPort(identity.nodeId)
   membership.set(identity, [])
   const manager = new ServiceManager({ ...needs, membership, peers }, { identity, sdkUrl: '' })

@@ -10,7 +10,7 @@ import { after, test } from 'node:test'
 import { codeOf } from '../../../src/base/errors.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { systemClock } from '../../../src/platform/index.ts'
-import { createTransport, type RouteRequest } from '../../../src/transport/index.ts'
+import { type RouteRequest, Transport } from '../../../src/transport/index.ts'
 import { TURN_REQUESTS } from '../../../src/transport/listen/http2-connection.ts'
 import { createTestAuthority, TestCredentials, TestRevocations } from '../../unit/transport/certificates.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
@@ -483,14 +483,14 @@ test('reports a port in use and a non-local address, with the fix', async () => 
     credentials: new TestCredentials(clientLeaf),
     revocations: new TestRevocations(),
   }
-  const second = createTransport(needs, { bindAddress: HOST, port, cluster: 'test' })
+  const second = new Transport(needs, { bindAddress: HOST, port, cluster: 'test' })
   await assert.rejects(second.start(NEVER), (error: Error) => {
     assert.equal(codeOf(error), 'P2P_TRANSPORT_PORT_TAKEN')
     assert.match(error.message, new RegExp(`Port ${port} .*choose another port`))
     return true
   })
   await second.stop()
-  const elsewhere = createTransport(needs, { bindAddress: '192.0.2.1', port: 0, cluster: 'test' })
+  const elsewhere = new Transport(needs, { bindAddress: '192.0.2.1', port: 0, cluster: 'test' })
   await assert.rejects(elsewhere.start(NEVER), (error: Error) => {
     assert.equal(codeOf(error), 'P2P_TRANSPORT_LISTEN_FAILED')
     assert.match(error.message, /192\.0\.2\.1 is not an address of this machine/)

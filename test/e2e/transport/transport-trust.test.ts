@@ -8,7 +8,7 @@ import { renewUntrustedChannels } from '../../../src/network/index.ts'
 import { CertificateAuthority } from '../../../src/pki/coordinator/index.ts'
 import { createCsr, generateNodeKey } from '../../../src/pki/x509/csr.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
-import { createPeers, createTransport } from '../../../src/transport/index.ts'
+import { ChannelRegistry, Transport } from '../../../src/transport/index.ts'
 import { MemoryStore } from '../../support/memory-store.ts'
 
 const needs = { clock: systemClock, random: systemRandom, log: silentLogger }
@@ -46,8 +46,8 @@ async function startNode(
   }
   const common = { ...needs, ...watched, credentials, revocations: ca.revocations }
   const { cluster } = ca
-  const transport = createTransport(common, { bindAddress: '127.0.0.1', port: 0, cluster })
-  const peers = createPeers({ ...common, transport }, { nodeId, cluster })
+  const transport = new Transport(common, { bindAddress: '127.0.0.1', port: 0, cluster })
+  const peers = new ChannelRegistry({ ...common, transport }, { nodeId, cluster })
   transport.route('GET', '/who', async ({ connection }) => ({
     status: 200,
     headers: {},

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AuditAction, type AuditRecord } from '../../../src/base/logging/audit.ts'
 import { utf8 } from '../../../src/base/binary/bytes.ts'
-import { createAuditTrail } from '../../../src/audit/index.ts'
+import { ChainedAuditTrail } from '../../../src/audit/index.ts'
 import { decodeLine, encodeLine, LINE_BYTES_MAX } from '../../../src/audit/audit-line.ts'
 import { systemRandom } from '../../../src/platform/index.ts'
 import { SimulatedDisk, SimulatedRandom } from '../../../src/testing/index.ts'
@@ -35,7 +35,7 @@ async function open(
   options: { fileBytesMax?: number; filesMax?: number; isRestored?: boolean } = {},
 ) {
   const needs = { files: disk, store, clock, random: systemRandom, log }
-  const trail = createAuditTrail(needs, { directory: DIRECTORY, ...options })
+  const trail = new ChainedAuditTrail(needs, { directory: DIRECTORY, ...options })
   await trail.start(new AbortController().signal)
   return trail
 }

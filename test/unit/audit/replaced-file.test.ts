@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createAuditTrail } from '../../../src/audit/index.ts'
+import { ChainedAuditTrail } from '../../../src/audit/index.ts'
 import type { ControlStore } from '../../../src/base/store/control-store.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { systemRandom } from '../../../src/platform/index.ts'
@@ -14,7 +14,7 @@ const FIRST = '/state/audit/audit-000001.log'
 async function twoFiles(store: ControlStore, person: string) {
   const disk = new SimulatedDisk(new SimulatedRandom(1))
   const clock = new ManualClock(Date.UTC(2026, 0, 1))
-  const trail = createAuditTrail(
+  const trail = new ChainedAuditTrail(
     { files: disk, store, clock, random: systemRandom, log: silentLogger },
     { directory: '/state/audit', fileBytesMax: 1_000 },
   )

@@ -5,7 +5,7 @@ import { Agent, createServer, type IncomingMessage, request, type Server } from 
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
-import { createTokenIssuer } from '../../../src/access/coordinator/index.ts'
+import { TokenIssuer } from '../../../src/access/coordinator/index.ts'
 import { TokenVerifier } from '../../../src/access/tokens/token-verifier.ts'
 import type { UserRole } from '../../../src/base/cluster/identity.ts'
 import { silentLogger as log } from '../../../src/base/logging/log.ts'
@@ -52,7 +52,7 @@ class Browser {
 /** Starts a gateway's admission check, a backend that echoes the user, and a coordinator. */
 async function start(t: TestContext, login: UserRole = 'viewer', passwordHashes: string[] = []) {
   const clock = new ManualClock()
-  const tokens = createTokenIssuer({ store: new MemoryStore(), clock, random, log }, { cluster: 'c1' })
+  const tokens = new TokenIssuer({ store: new MemoryStore(), clock, random, log }, { cluster: 'c1' })
   await tokens.start(new AbortController().signal)
   const host = (name: string, more: Partial<Host> = {}): Host => {
     return { name, path: '/', service: 'tool', by: 'test', atMs: 0, ...more }

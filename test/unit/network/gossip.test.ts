@@ -4,7 +4,7 @@ import { codeOf } from '../../../src/base/errors.ts'
 import type { Logger } from '../../../src/base/logging/log.ts'
 import type { MemberEvent, ServiceRecord } from '../../../src/base/cluster/member.ts'
 import type { PeerChannel } from '../../../src/base/cluster/peer.ts'
-import { createGossip, type GossipOptions } from '../../../src/network/index.ts'
+import { Gossip, type GossipOptions } from '../../../src/network/index.ts'
 import { isRefused } from '../../../src/network/gossip-sender.ts'
 import {
   SimulatedClock,
@@ -42,7 +42,7 @@ class World {
     const revocations = new TestRevocations()
     this.revocations.set(nodeId, revocations)
     const log: Logger = { debug: () => {}, info: line, warning: line, error: line, critical: line, child: () => log }
-    const gossip = createGossip(
+    const gossip = new Gossip(
       {
         peers,
         clock: this.network.nodeOf(nodeId).host.clock(),

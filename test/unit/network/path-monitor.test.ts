@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { Member, MemberStatus } from '../../../src/base/cluster/member.ts'
 import type { PeerPath } from '../../../src/base/cluster/peer-paths.ts'
-import { createPathMonitor } from '../../../src/network/index.ts'
+import { PathMonitor } from '../../../src/network/index.ts'
 import { systemRandom } from '../../../src/platform/index.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { until } from '../../support/until.ts'
@@ -33,7 +33,7 @@ async function monitor(t: TestContext, { nodeId, peers, log }: TestNode) {
     targetOf: () => ({ nodeId: 'b', addresses: b.addresses }),
     update: ({ paths = [] }: { paths?: PeerPath[] }) => void (published = paths),
   }
-  const component = createPathMonitor({ peers, gossip, clock, random: systemRandom, log })
+  const component = new PathMonitor({ peers, gossip, clock, random: systemRandom, log })
   await component.start(NEVER)
   t.after(() => component.stop())
   const reports = (expected: PeerPath[]): Promise<void> =>
@@ -102,7 +102,7 @@ for (const size of [4, 200]) {
       targetOf: () => undefined,
       update: () => {},
     }
-    const component = createPathMonitor({ peers, gossip, clock, random: systemRandom, log: silentLogger })
+    const component = new PathMonitor({ peers, gossip, clock, random: systemRandom, log: silentLogger })
     await component.start(NEVER)
     t.after(() => component.stop())
     for (let check = 0; check < 150; check++) {

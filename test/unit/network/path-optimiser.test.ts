@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { InterfaceFact } from '../../../src/base/net/interface-fact.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { PeerChannel } from '../../../src/base/cluster/peer.ts'
-import { createPathOptimiser } from '../../../src/network/index.ts'
+import { PathOptimiser } from '../../../src/network/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 
 const fact = (name: string, address: string): InterfaceFact => ({
@@ -26,7 +26,7 @@ async function setUp(options: { dialled?: boolean; works?: boolean } = {}) {
   const channelAt = (remoteAddress: string) =>
     ({ peer: { nodeId: 'peer' }, remoteAddress, dialled: options.dialled ?? true }) as unknown as PeerChannel
   let channel = channelAt('10.8.0.9:8002')
-  const keeper = createPathOptimiser({
+  const keeper = new PathOptimiser({
     peers: {
       list: () => (world.isOpen ? [channel] : []),
       async move(moved, addresses, signal) {

@@ -13,10 +13,10 @@ import type { NodeRole } from '../../../src/base/cluster/identity.ts'
 import type { Clock } from '../../../src/base/time.ts'
 import { systemClock, systemRandom } from '../../../src/platform/index.ts'
 import {
-  createPeers,
-  createTransport,
+  ChannelRegistry,
   type PeersLimits,
   type PeersNeeds,
+  Transport,
   type TransportLimits,
 } from '../../../src/transport/index.ts'
 import { type IssuedLeaf, type TestAuthority, TestCredentials, TestRevocations } from './certificates.ts'
@@ -68,8 +68,8 @@ export async function startTestNode(authority: TestAuthority, nodeId: string, op
   const needs = { clock, log, credentials, revocations, random: systemRandom }
   const cluster = options.cluster ?? CLUSTER
   const place = { bindAddress: HOST, port: 0, cluster }
-  const transport = createTransport(needs, { ...place, ...(options.limits && { limits: options.limits }) })
-  const peers = createPeers(
+  const transport = new Transport(needs, { ...place, ...(options.limits && { limits: options.limits }) })
+  const peers = new ChannelRegistry(
     { ...needs, transport: options.wrap?.(transport) ?? transport, onNotAccepted: options.onNotAccepted },
     { nodeId, cluster, ...(options.peerLimits && { limits: options.peerLimits }) },
   )

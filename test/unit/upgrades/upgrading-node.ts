@@ -1,7 +1,7 @@
 import type { NodeIdentity, Principal } from '../../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import type { BundleManifest } from '../../../src/bundles/archive/bundle-manifest.ts'
-import { createUpgradeAgent, type UpgradeAgent } from '../../../src/upgrades/agent/upgrade-agent.ts'
+import { UpgradeAgent } from '../../../src/upgrades/agent/upgrade-agent.ts'
 import type { ReleaseControl } from '../../../src/upgrades/agent/release-control.ts'
 import type { ReleasePointer, ReleaseVersion } from '../../../src/upgrades/agent/release-pointer.ts'
 import type { NodeServices } from '../../../src/upgrades/agent/service-recovery.ts'
@@ -42,7 +42,7 @@ export class UpgradingNode {
   async start(): Promise<this> {
     this.members.set('w1', 'worker')
     this.members.set('c1', 'coordinator', { services: [serviceRecord('upgrades')] })
-    this.agent = createUpgradeAgent(
+    this.agent = new UpgradeAgent(
       {
         clock: this.clock,
         random: new SimulatedRandom(1),

@@ -4,7 +4,7 @@ import { jsonValue } from '../../../../src/base/store/control-store.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { Sessions } from '../../../../src/access/sessions/sessions.ts'
-import { createTokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
+import { TokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import { killedAfter } from '../../killed-after.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
@@ -15,7 +15,7 @@ const WAY = { from: '192.0.2.7', kind: 'browser', ...UNRECORDED } as const
 
 async function start(store: MemoryStore, { clock = new ManualClock(), commits = Infinity } = {}) {
   const needs = { store: killedAfter(commits, store), clock, random: systemRandom, log: silentLogger }
-  const tokens = createTokenIssuer(needs, { cluster: 'blue' })
+  const tokens = new TokenIssuer(needs, { cluster: 'blue' })
   await tokens.start(AbortSignal.timeout(5_000))
   const sessions = new Sessions({ ...needs, tokens })
   await sessions.load()

@@ -1,6 +1,6 @@
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
-import { createTokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
+import { TokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import { createUserServices } from '../../../../src/access/coordinator/user-services.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
@@ -13,7 +13,7 @@ export const FROM = '192.0.2.7'
 /** Starts a coordinator's user management on the given store. */
 export async function startUserServices({ store = new MemoryStore(), clock = new ManualClock() } = {}) {
   const needs = { store, clock, random: systemRandom, log: silentLogger }
-  const tokens = createTokenIssuer(needs, { cluster: 'blue' })
+  const tokens = new TokenIssuer(needs, { cluster: 'blue' })
   await tokens.start(AbortSignal.timeout(120_000))
   const people = createUserServices({ ...needs, tokens }, { cluster: 'blue' })
   await people.start(AbortSignal.timeout(120_000))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FollowedRevocations } from '../../../../src/access/tokens/followed-revocations.ts'
-import { createTokenIssuer, type TokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
+import { TokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import { TokenVerifier } from '../../../../src/access/tokens/token-verifier.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { Member, MemberEvent, Membership } from '../../../../src/base/cluster/member.ts'
@@ -16,7 +16,7 @@ const WORKING_DAY_S = 12 * 3_600
 
 /** A cluster with one coordinator, whose record reaches the worker when `tell` is called. */
 async function cluster() {
-  const issuer = createTokenIssuer(
+  const issuer = new TokenIssuer(
     { store: new MemoryStore(), clock, random: systemRandom, log: silentLogger },
     { cluster: 'blue' },
   )

@@ -6,7 +6,7 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { createRecovery } from '../../../../src/storage/index.ts'
 import { REVOCATIONS_RETAINED } from '../../../../src/access/tokens/revoked-tokens.ts'
-import { createTokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
+import { TokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import { TokenVerifier } from '../../../../src/access/tokens/token-verifier.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
@@ -16,7 +16,7 @@ const HOUR_MS = 3600_000
 
 async function startIssuer({ store = new MemoryStore(), clock = new ManualClock() } = {}) {
   const needs = { store, clock, random: systemRandom, log: silentLogger }
-  const issuer = createTokenIssuer(needs, { cluster: 'blue' })
+  const issuer = new TokenIssuer(needs, { cluster: 'blue' })
   await issuer.start(AbortSignal.timeout(5_000))
   return { issuer, store, clock }
 }
@@ -72,7 +72,7 @@ test('a restore invalidates earlier tokens on every node, while later ones stay 
   const log = silentLogger
   const recovery = createRecovery({ store, clock, log })
   const start = async () => {
-    const issuer = createTokenIssuer({ store, clock, random: systemRandom, log, recovery }, { cluster: 'blue' })
+    const issuer = new TokenIssuer({ store, clock, random: systemRandom, log, recovery }, { cluster: 'blue' })
     await issuer.start(AbortSignal.timeout(5_000))
     return issuer
   }

@@ -8,14 +8,14 @@ import { ANONYMOUS, type NodeIdentity } from '../../../../src/base/cluster/ident
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemRandom } from '../../../../src/platform/index.ts'
 import { createAuthenticator } from '../../../../src/api/auth/authenticator.ts'
-import { createTokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
+import { TokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryStore } from '../../../support/memory-store.ts'
 import { UNRECORDED } from '../../access/support/unrecorded.ts'
 
 const clock = new ManualClock()
 const store = new MemoryStore()
-const issuer = createTokenIssuer({ store, clock, random: systemRandom, log: silentLogger }, { cluster: 'blue' })
+const issuer = new TokenIssuer({ store, clock, random: systemRandom, log: silentLogger }, { cluster: 'blue' })
 let credential = ''
 let privateJwk: { kty: 'OKP'; crv: 'Ed25519'; x: string; d: string }
 let kid = ''

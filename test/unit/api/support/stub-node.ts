@@ -10,7 +10,7 @@ import type { Member, MemberStatus, Membership } from '../../../../src/base/clus
 import { systemFiles, systemRandom } from '../../../../src/platform/index.ts'
 import { createAuthenticator } from '../../../../src/api/auth/authenticator.ts'
 import { createUserServices } from '../../../../src/access/coordinator/user-services.ts'
-import { createTokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
+import { TokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import type { RpcRequest, ServiceDescription } from '../../../../src/service/definition/descriptor.ts'
 import { createHttpApi } from '../../../../src/api/http-api.ts'
 import type { HttpApiNeeds } from '../../../../src/api/http-needs.ts'
@@ -210,7 +210,7 @@ export async function startStubNode(
   const logged: string[] = []
   const log = { ...silentLogger, error: (message: string) => void logged.push(message), child: () => log }
   const needs = { store: new MemoryStore(), clock, random: systemRandom, log: silentLogger }
-  const issuer = createTokenIssuer(needs, { cluster: 'blue' })
+  const issuer = new TokenIssuer(needs, { cluster: 'blue' })
   await issuer.start(AbortSignal.timeout(120_000))
   const people = createUserServices({ ...needs, tokens: issuer }, { cluster: 'blue' })
   await people.start(AbortSignal.timeout(120_000))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { createAuditTrail } from '../../../../src/audit/index.ts'
+import { ChainedAuditTrail } from '../../../../src/audit/index.ts'
 import type { Component } from '../../../../src/base/component.ts'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { systemClock, systemFiles, systemRandom } from '../../../../src/platform/index.ts'
@@ -40,7 +40,7 @@ async function coordinator(t: TestContext, membership: MemberTable) {
   const spool = new LogSpool({ ...needs, log: () => log }, { directory: undefined, bytesMax: 2 ** 20 })
   started.push({ name: 'spool', start: () => spool.start(), stop: () => spool.stop() })
   const audit = await start(
-    createAuditTrail({ ...needs, store: new MemoryStore() }, { directory: join(root, 'audit') }),
+    new ChainedAuditTrail({ ...needs, store: new MemoryStore() }, { directory: join(root, 'audit') }),
   )
   const timeline = await start(new EventStore(needs, { directory: join(root, 'events') }))
   const copier = await start(createHistoryCopier({ log, membership, spool, audit, timeline }))

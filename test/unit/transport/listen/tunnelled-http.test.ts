@@ -5,15 +5,15 @@ import { connect, createServer, type Http2Server, type ServerHttp2Stream } from 
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { createTransport } from '../../../../src/transport/index.ts'
+import { Transport } from '../../../../src/transport/index.ts'
 import { systemClock as clock } from '../../../../src/platform/index.ts'
 import { silentLogger as log } from '../../../../src/base/logging/log.ts'
 
 test('serves a tunnelled request with the client address reported by the gateway', async (t) => {
   const credentials = { current: () => assert.fail('no TLS handshake is expected'), onChange: () => () => {} }
   const revocations = { isRevoked: () => false, onChange: () => () => {} }
-  const transport = createTransport(
-    { clock, log, credentials, revocations } as unknown as Parameters<typeof createTransport>[0],
+  const transport = new Transport(
+    { clock, log, credentials, revocations } as unknown as ConstructorParameters<typeof Transport>[0],
     { bindAddress: '127.0.0.1', port: 0, cluster: 'c1' },
   )
   transport.route('GET', '/fast', async ({ connection }) => ({ status: 200, body: connection.remoteAddress }))

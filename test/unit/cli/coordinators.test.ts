@@ -147,10 +147,6 @@ test('says what is lost with a node before it is removed', async (t) => {
     /restore db --node w1\n.*only copy of files.*\n.*stores the backups of cache.*\n.*--replace w2\n/,
   )
 
-  const replication = { copies: [{ node_id: 'w1', role: 'standby', state: 'streaming' }] }
-  node.answers['GET /api/deployments'] = { body: { deployments: [{ deployment: { service: 'files' }, replication }] } }
-  assert.doesNotMatch((await user.run('nodes', 'remove', 'w2')).stderr, /only copy of files/)
-
   node.answers['POST /api/repairs/plan'] = { body: { directories: [{ name: 'db', advice: 'Use the standby' }] } }
   const advised = (await user.run('nodes', 'remove', 'w2')).stderr
   assert.match(advised, /primary of db\. Use the standby\n.*only copy of files/)

@@ -73,7 +73,7 @@ suite('p2p dev shows', () => {
     screen.line(line({ fields: { who: 'Ada' } }))
     screen.line(line({ logger: 'Gossip', message: 'Quiet' }))
     screen.line(line({ logger: 'Gossip', level: 'WARNING', message: 'Loud' }))
-    assert.match(said.text, /INFO Hello who=Ada\n/)
+    assert.match(said.text, /INFO shop Hello who=Ada\n/)
     assert.match(said.text, /WARNING Loud\n/)
     assert.doesNotMatch(said.text, /Quiet/)
   })

@@ -75,7 +75,7 @@ function countCell(count: number | undefined, requests: number, tone: 'bad' | 'w
 }
 
 /** Routes that only have 4xx responses come after all that have errors, because scanners cause many. */
-function failureRank({ errors, client_errors: count = 0 }: Route): number {
+function failureRank({ errors, client_errors: count }: Route): number {
   return errors + count / (count + 1)
 }
 

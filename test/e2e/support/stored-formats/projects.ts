@@ -159,7 +159,9 @@ export default defineService({ name: '${name}', version: '1.0.0', description: '
     await until(/The code of bank can reach every project/, 'status')
 
     await write({ 'bank/teller/note.txt': 'changed' })
-    await deploy(cluster, project)
+    await assert.rejects(deploy(cluster, project), /Give the service another key, and add "name: bank-rates"/)
+    const { rates, teller } = project.services
+    await deploy(cluster, { ...project, services: { 'own-rates': { ...rates, name: 'bank-rates' }, teller } })
     assert.match(await run('call', 'bank-teller/get'), /of the cluster/)
 
     await run('projects', 'allow', 'bank', '--none')

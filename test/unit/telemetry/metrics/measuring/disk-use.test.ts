@@ -71,7 +71,7 @@ test('tells the kinds of contents apart, counts hard links once, and scans again
   const meter = new DiskMeter(needs, state)
   const { signal } = new AbortController()
 
-  const { contents = [] } = await meter.use(signal)
+  const { contents } = await meter.use(signal)
   const largest = contents.slice(0, 5).map(({ kind, bytes }) => `${kind} ${Math.round(bytes / MIB)}`)
   assert.deepEqual(largest, ['images 30', 'other 10', 'data 5', 'unused-data 3', 'bundles 2'])
   assert.equal(Math.round((contents[2]?.wal_bytes ?? 0) / MIB), 1)

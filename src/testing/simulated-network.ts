@@ -48,7 +48,7 @@ export class SimulatedNetwork implements SimulatedLink {
   /** Decides whether two nodes may open a channel to each other. This simulates certificate verification. */
   admits: (node: string, peer: string) => boolean = () => true
   /** Called when a node refuses a machine because another machine is already using the same identity. */
-  onCloneRefused: (clone: string, by: string) => void = () => {}
+  onCopyRefused: (clone: string, by: string) => void = () => {}
   readonly #nodes = new Map<string, NetworkNode>()
   readonly #byAddress = new Map<string, NetworkNode>()
   /** Blocked links, as `from>to`. */
@@ -313,7 +313,7 @@ export class SimulatedNetwork implements SimulatedLink {
         else if (to.identity.nodeId === from.identity.nodeId) fail('the address belongs to this node')
         else if (!this.admits(to.name, from.name)) fail('the nodes do not trust each other')
         else if (isClone(from, to)) {
-          this.onCloneRefused(from.name, to.name)
+          this.onCopyRefused(from.name, to.name)
           fail(`another machine is already connected as ${from.identity.nodeId}`)
         } else resolve(this.#connect(from, to))
       }

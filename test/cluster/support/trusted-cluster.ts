@@ -70,7 +70,7 @@ export class TrustedCluster implements Disposable {
     this.clock = new SimulatedClock(this.#work.settled)
     this.network = new SimulatedNetwork(this.clock, this.random.fork())
     this.network.admits = (node, peer) => this.#admits(this.machine(node), this.machine(peer))
-    this.network.onCloneRefused = (copy, by) => {
+    this.network.onCopyRefused = (copy, by) => {
       // As in a real node, only a coordinator decides on membership.
       const { credentials } = this.machine(copy).identity ?? {}
       if (by === COORDINATOR) credentials?.notAccepted({ reason: 'two machines are this node', isClone: true })

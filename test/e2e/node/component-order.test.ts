@@ -17,7 +17,7 @@ interface Recorded {
 
 const NODE = `
   write-watch, control, coordination, kept revocations, identity,
-  transport, peers, cache, disk reserve, uses,
+  transport, peers, cache, disk reserve, uses, port guard,
   artifact store, bundle folders, bundle folders, coordinator,
   tunnels, service, gossip, kept neighbours, log-shipper, path optimiser, path monitor,
   revocations, known coordinators, CA of the cluster, record, certificate record, tasks,
@@ -27,7 +27,7 @@ const API = 'revoked access tokens, sign-ins, http'
 const CONTROL_PLANE = `
   recovery, certificate authority, bans, enrolment, acme server, token-issuer, people,
   machine installer, uploads, built-in services, authority record,
-  kept members, CA rotation, orchestrator, upgrades, cluster-tasks, gateway admin, site watch, timeline-sources, kept-traces, alerts,
+  kept members, CA rotation, orchestrator, upgrades, cluster-tasks, gateway admin, site watch, timeline-sources, kept-traces, alerts, backups,
   unrecorded certificates, state files, repositories, templates, update checks`
 const COORDINATOR_STORES = 'timeline, history copier, log-store, metric-store, built-in services, artifact repository'
 

@@ -40,6 +40,7 @@ const ALWAYS_SENT = 'Only nodes call it, and 3.20 always sends that field'
 
 /** What may be gone or newly required, each with the reason. Empty this list when the floor rises. */
 const REMOVED: Record<string, string> = {
+  'route field is gone: POST /p2p/v1/channel 200': ONLY_OLD_NODES,
   'method is gone: deploy_agent/read_data': ONLY_OLD_NODES,
   'route field is gone: POST /rpc application/json body.method = "deploy_agent/read_data"': ONLY_OLD_NODES,
   'method field is gone: deploy_agent/run_backup_task params.task.action = "restore"': ONLY_OLD_NODES,

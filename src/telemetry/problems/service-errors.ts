@@ -3,6 +3,7 @@ import { MINUTE_MS } from '../../base/time.ts'
 import type { LogLine } from '../contract/log-line.ts'
 import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
+import { remedyOfExit } from './causes.ts'
 import { haveStopped, quoteError } from './logged-errors.ts'
 
 /** The errors of the recent minutes are compared with those of the hour before. */
@@ -151,6 +152,7 @@ function jobProblem({ deployment: { service }, job }: DeployedService, { timesMs
   ]
 }
 
-function remedyFor(service: string, { level }: LogLine): string {
-  return `View the errors: p2p logs ${service} --level ${level === 'WARNING' ? level : 'ERROR'}`
+function remedyFor(service: string, line: LogLine): string {
+  const known = remedyOfExit({ cause: 'log-errors', reason: quoteError(line) })
+  return known ?? `View the errors: p2p logs ${service} --level ${line.level === 'WARNING' ? line.level : 'ERROR'}`
 }

@@ -49,6 +49,11 @@ test('a worker that keeps logging errors is a problem of that service, until the
   assert.deepEqual(listed(), [])
 })
 
+test('errors with a known cause keep their advice once they are a problem', () => {
+  const [problem] = world().run(MINUTE_MS, 5_000, { message: 'NOAUTH Authentication required', fieldsJson: '{}' })
+  assert.match(problem?.parts?.next_step ?? '', /^The app sent no password/)
+})
+
 test('a new leader still reports a worker that has been failing for an hour', async () => {
   const lines: object[] = []
   const logs = { query: async () => ({ lines }) } as unknown as LogReader

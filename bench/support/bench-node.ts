@@ -3,7 +3,7 @@ import type { NodeIdentity, NodeRole } from '../../src/base/cluster/identity.ts'
 import { silentLogger } from '../../src/base/logging/log.ts'
 import { freeBuffersEarly, systemClock, systemFiles, systemRandom } from '../../src/platform/index.ts'
 import { createAuthenticator } from '../../src/api/auth/authenticator.ts'
-import { createHttpApi } from '../../src/api/http-api.ts'
+import { HttpApi } from '../../src/api/http-api.ts'
 import { ServiceManager } from '../../src/runtime/index.ts'
 import { ChannelRegistry, Transport } from '../../src/transport/index.ts'
 import { StubMembership } from '../../test/unit/service/support/node.ts'
@@ -34,7 +34,7 @@ export function createBenchApi({ transport, membership, manager }: BenchNode) {
     { clock: systemClock, tokenKeys: () => [] },
     { cluster: () => CLUSTER, securityProfile: 'standard', bindAddress: '127.0.0.1' },
   )
-  return createHttpApi(
+  return new HttpApi(
     {
       ...needs,
       transport,

@@ -19,28 +19,15 @@ import { createWatcherSlots } from './server/watcher-slots.ts'
 import type { DashboardHub } from './dashboard/dashboard-hub.ts'
 import { Rights } from '../access/rights/rights.ts'
 
-/** A node's HTTP API. */
-export interface HttpApi extends Component {
-  /**
-   * Serves later requests with other components, because the node has gained or lost a coordinator's parts. Streams and long polls are
-   * completed; other requests in flight continue with the former components.
-   */
-  replace(needs: HttpApiNeeds): void
-}
-
-/**
- * Creates a node's HTTP API, which serves every path except the one for channels between nodes. The API has no socket of its own. After
- * `start`, the transport passes requests to it. The transport handles `POST /rpc` and `GET /health` directly, without Fastify (the fast path).
- * The other routes and their libraries (about 7 MB) are loaded on first use.
- */
-export function createHttpApi(needs: HttpApiNeeds, options: HttpApiOptions, loadApp: LoadApp = loadHttpApp): HttpApi {
-  return new LazyHttpApi(needs, options, loadApp)
-}
-
 /** Loads the application that handles everything except the fast path. */
 type LoadApp = (needs: RouteNeeds) => Promise<HttpApp>
 
-class LazyHttpApi implements HttpApi {
+/**
+ * A node's HTTP API, which serves every path except the one for channels between nodes. The API has no socket of its own. After
+ * `start`, the transport passes requests to it. The transport handles `POST /rpc` and `GET /health` directly, without Fastify (the fast path).
+ * The other routes and their libraries (about 7 MB) are loaded on first use.
+ */
+export class HttpApi implements Component {
   readonly name = 'http'
   #needs: RouteNeeds
   /** Settles once the applications of replaced components have been closed. */
@@ -52,7 +39,7 @@ class LazyHttpApi implements HttpApi {
   #sockets: Promise<DashboardHub> | undefined
   #isStopped = false
 
-  constructor(needs: HttpApiNeeds, options: HttpApiOptions, loadApp: LoadApp) {
+  constructor(needs: HttpApiNeeds, options: HttpApiOptions, loadApp: LoadApp = loadHttpApp) {
     this.#loadApp = loadApp
     this.#log = needs.log.child('HTTP')
     this.#needs = {
@@ -91,6 +78,10 @@ class LazyHttpApi implements HttpApi {
     forgetCoordinatorHeaders(this.#needs.membership)
   }
 
+  /**
+   * Serves later requests with other components, because the node has gained or lost a coordinator's parts. Streams and long polls are
+   * completed; other requests in flight continue with the former components.
+   */
   replace(needs: HttpApiNeeds): void {
     if (this.#isStopped) return
     const closing = this.#closeApp().catch((error: unknown) => this.#log.warning('Failed to close routes', { error }))

@@ -1,6 +1,6 @@
 export { createAuthenticator } from './auth/authenticator.ts'
 export { serveAcme } from './certificates/serve-acme.ts'
-export { createHttpApi } from './http-api.ts'
+export { HttpApi } from './http-api.ts'
 export type { HttpApiNeeds } from './http-needs.ts'
 export type { MachineInstaller, ReleaseDownload } from './install/machine-installer.ts'
 export { ProgramCalls } from './services/program-calls.ts'

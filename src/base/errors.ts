@@ -564,6 +564,10 @@ export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(ERROR_CODES, code)
 }
 
+export function deployRefusal(message: string): DeployError {
+  return new DeployError('P2P_DEPLOY_REFUSED', message)
+}
+
 /** Creates the error for a mistake in a command line or a project file. */
 export function usageError(message: string): CliError {
   return new CliError('P2P_CLI_USAGE', message)

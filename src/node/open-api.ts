@@ -1,5 +1,5 @@
 import { coordinatorOnly } from '../base/cluster/coordinator-only.ts'
-import { createAuthenticator, createHttpApi, type HttpApiNeeds, loadHttpApp, type RateLimits } from '../api/index.ts'
+import { createAuthenticator, HttpApi, type HttpApiNeeds, loadHttpApp, type RateLimits } from '../api/index.ts'
 import { FollowedRevocations } from '../access/tokens/followed-revocations.ts'
 import { signInFacts } from '../access/tokens/sign-in-facts.ts'
 import { codeOf, RpcError } from '../base/errors.ts'
@@ -65,7 +65,7 @@ export async function openApi(stack: ComponentStack, node: BuiltNode, options: N
     }),
     ...control.serving?.api,
   })
-  const api = createHttpApi(current(), { assetsDirectory: assetsDirectory() }, (needs) =>
+  const api = new HttpApi(current(), { assetsDirectory: assetsDirectory() }, (needs) =>
     whileLoading(() => loadHttpApp(needs)),
   )
   control.onChange(() => api.replace(current()))

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Logger } from '../../base/logging/log.ts'
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { type Clock, delay } from '../../base/time.ts'
@@ -197,11 +198,6 @@ class Channel<Item, Filter> {
 function endOf<Item>(source: Pick<FeedSource<Item, unknown>, 'cursorOf'>, group: readonly Item[], at: number): number {
   const last = group.at(-1)
   return last === undefined ? at : source.cursorOf(last)
-}
-
-/** Yields to the event loop. */
-function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }
 
 /** Waits before a retry if the store was overloaded. @returns whether to retry */

@@ -1,7 +1,9 @@
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CliError } from '../../base/errors.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
+import { isServiceName } from '../../base/services/service-name.ts'
+import { readJsonFile } from '../../builds/packing/read-service.ts'
 import { DataFile, loadConfig, type NodeConfig } from '../../config/index.ts'
 import { DEVELOPMENT_CONFIG } from '../../bundles/index.ts'
 import type { Session } from '../../client/session/connect.ts'
@@ -27,9 +29,8 @@ export async function nodeConfig(
   engine: string | undefined,
 ): Promise<NodeConfig> {
   const state = join(folder, '.p2p')
-  // Release 3.20 left links here, and the node would run their folders a second time.
-  rmSync(join(state, 'services'), { recursive: true, force: true })
   mkdirSync(join(state, 'services'), { recursive: true, mode: 0o700 })
+  await unlinkFolders(state)
   // A folder that was not created by "p2p init" may have no .gitignore.
   writeFileSync(join(state, '.gitignore'), '*\n')
 
@@ -47,6 +48,17 @@ export async function nodeConfig(
       plot_file: join(state, 'plot'),
     },
   })
+}
+
+/** Release 3.20 ran folders through links, and kept their data under the link's name. A deployed service has it under its own name. */
+async function unlinkFolders(state: string): Promise<void> {
+  const dataOf = (name: string): string => join(state, 'node/services', name)
+  for (const link of readdirSync(join(state, 'services'))) {
+    const { name } = await readJsonFile(join(state, 'services', link), 'manifest.json')
+    const isRenamed = typeof name === 'string' && isServiceName(name) && !existsSync(dataOf(name))
+    if (isRenamed && existsSync(dataOf(link))) renameSync(dataOf(link), dataOf(name))
+    rmSync(join(state, 'services', link), { recursive: true })
+  }
 }
 
 /**

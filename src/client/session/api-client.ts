@@ -114,7 +114,7 @@ export async function download(target: ApiTarget, call: ApiRequest): Promise<Buf
 }
 
 function parseResponse(target: ApiTarget, call: ApiRequest, { status, headers, bytes }: RawResponse): unknown {
-  const tooOld = oldClusterError(headers, status < 400 && call.method !== 'GET')
+  const tooOld = oldClusterError(headers)
   if (tooOld) throw tooOld
 
   const text = bytes.toString('utf8')

@@ -8,6 +8,7 @@ import { type ApiRequest, type ApiTarget, requestFor, type RouteArguments } from
 import { checkedUrl } from './checked-url.ts'
 import { type Access, LeaderFinder } from './leader-finder.ts'
 import { type ResponseListener, noticeOlderCommand } from './older-command.ts'
+import { requireFloor } from './require-floor.ts'
 import { type EventsRequest, type ServerEvent, serverEvents } from './server-events.ts'
 import { chooseCredentialFile, type OperatorCredential, readCredential } from './sign-in/credential-file.ts'
 import { DEFAULT_PROFILE, type Login, readLogin, writeLogin } from './sign-in/login-file.ts'
@@ -78,7 +79,10 @@ export async function connect(
   const renew = async (login: Login): Promise<Login> => {
     if (login.refresh_token !== undefined) return refreshLogin(cli, profile, login)
     const url = stored.url === stored.credential_url ? undefined : stored.url
-    const renewed = await signIn(cli, stored.credential_file, { url, profile })
+    const renewed = {
+      is_supported: stored.is_supported,
+      ...(await signIn(cli, stored.credential_file, { url, profile })),
+    }
     writeLogin(cli, profile, renewed)
     return renewed
   }
@@ -134,6 +138,7 @@ class NodeSession implements Session {
   readonly #finder: LeaderFinder
   #login: Login
   readonly #needs: SessionNeeds
+  #hasResponse = false
 
   constructor(finder: LeaderFinder, login: Login, needs: SessionNeeds) {
     this.#finder = finder
@@ -159,6 +164,9 @@ class NodeSession implements Session {
 
   async call<Route extends ApiRoute>(route: Route, ...options: RouteArguments<Route>): Promise<ApiResult<Route>> {
     const request = requestFor(route, ...options)
+    if (request.method !== 'GET' && !this.#login.is_supported && !this.#hasResponse)
+      await requireFloor((first) => this.call(first, { ...(request.signal && { signal: request.signal }) }))
+
     return (await this.#admitted(() => this.#send(request), request.signal)) as ApiResult<Route>
   }
 
@@ -191,6 +199,7 @@ class NodeSession implements Session {
       request.onHeaders?.(headers)
     }
     const response = await this.#finder.send(this.#access(), { ...request, onHeaders })
+    this.#hasResponse = true
     await this.#needs.onAnswer(responseHeaders)
     return response
   }

@@ -20,19 +20,10 @@ export function noticeOlderCommand(cli: CliContext, output: OutputFormat = 'tabl
   }
 }
 
-/**
- * Returns the error for a response from a node below the version floor. Such a node cannot refuse this command, so it has already answered.
- * @param mayHaveChanged whether the node has accepted a request that may change something
- */
-export function oldClusterError(
-  { [VERSION_HEADER]: version }: IncomingHttpHeaders,
-  mayHaveChanged = false,
-): CliError | undefined {
+/** Returns the error for a response from a node below the version floor. */
+export function oldClusterError({ [VERSION_HEADER]: version }: IncomingHttpHeaders): CliError | undefined {
   if (typeof version !== 'string' || !isBelowFloor(version)) return undefined
-  const note = mayHaveChanged ? '\nThe cluster has already accepted the first request of this command' : ''
-  return new CliError('P2P_CLI_RELEASE_UNSUPPORTED', oldClusterRefusal('The cluster', plain(version)) + note, {
-    version,
-  })
+  return new CliError('P2P_CLI_RELEASE_UNSUPPORTED', oldClusterRefusal('The cluster', plain(version)), { version })
 }
 
 /** The errors with which a node rejects a route or a field that it does not know. */

@@ -335,12 +335,9 @@ export class ServiceReconciler {
     await this.#saveRun({ id: last.id, ...(result ?? { state: 'failed', exit: LEASE_LOST }) })
   }
 
-  /** Whether the spec may start now. A singleton needs its lease. @throws {Error} if the coordinator does not know that it needs one */
+  /** Whether the spec may start now. A singleton needs its lease. */
   #mayStart({ manifest, lease }: ServiceSpec): boolean {
-    if (!lease && manifest.singleton)
-      throw new Error(
-        'the coordinator ignored "singleton" because it ran an earlier release. Upgrade it, then deploy again',
-      )
+    if (!lease && manifest.singleton) throw new Error('it is a singleton, but its plan has no lease. Deploy it again')
     if (!lease) return true
     this.#isLeased ||= lease.isHeld()
     return lease.isHeld()

@@ -15,7 +15,7 @@ import {
   AcmeServer,
   CertificateAuthority,
   createChallengeProbes,
-  createEnrolment,
+  CoordinatorEnrolment,
   followAuthority,
   RevocationLog,
 } from '../../pki/coordinator/index.ts'
@@ -90,7 +90,7 @@ export async function startAuthority(
   }
   const bans = await stack.start(new Bans({ store, ca }))
   const enrolment = await stack.start(
-    createEnrolment(
+    new CoordinatorEnrolment(
       { ...needs, ca, bans, recovery, roleOf },
       { hostJoinKey, ...(joinKey && { plotJoinKey: joinKey }) },
     ),

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { assert } from '../../base/assert.ts'
 import type { StoreWrite, Transaction } from '../../base/store/control-store.ts'
 import { PkiError } from '../../base/errors.ts'
@@ -283,8 +284,4 @@ export class CertificateIssuer {
     this.#signers.set(issuerId, loaded)
     return loaded
   }
-}
-
-function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }

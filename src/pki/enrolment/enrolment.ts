@@ -84,15 +84,8 @@ const REQUEST_SCHEMA = z.object({
   ]),
 })
 
-/** Creates the coordinator's enrolment component, which handles join requests and their administration. */
-export function createEnrolment(
-  needs: EnrolmentNeeds,
-  options: EnrolmentOptions = {},
-): Enrolment & TrustAdmin & Component {
-  return new CoordinatorEnrolment(needs, options)
-}
-
-class CoordinatorEnrolment implements Enrolment, TrustAdmin, Component {
+/** Handles join requests and their administration. */
+export class CoordinatorEnrolment implements Enrolment, TrustAdmin, Component {
   readonly name = 'enrolment'
   readonly #needs: EnrolmentNeeds
   readonly #options: EnrolmentOptions
@@ -104,7 +97,7 @@ class CoordinatorEnrolment implements Enrolment, TrustAdmin, Component {
   readonly #prover: AddressProver
   readonly #stopped = new AbortController()
 
-  constructor(needs: EnrolmentNeeds, options: EnrolmentOptions) {
+  constructor(needs: EnrolmentNeeds, options: EnrolmentOptions = {}) {
     const { clock, random, store, log } = needs
     this.#needs = needs
     this.#options = options

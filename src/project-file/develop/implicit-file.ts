@@ -1,6 +1,7 @@
 /* Describes a folder without a `p2p.yaml` as a project, so that `p2p dev` runs both in the same way. */
 import { existsSync, readdirSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
+import { usageError } from '../../base/errors.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { hasPythonService } from '../../builds/detect/detect-service.ts'
 import { readJsonFile } from '../../builds/packing/read-service.ts'
@@ -29,6 +30,10 @@ export function serviceFolders(root: string): string[] {
 export async function implicitFile(root: string): Promise<ParsedFile> {
   const listed = await Promise.all(serviceFolders(root).map((folder) => serviceKeys(root, folder)))
   const services = Object.fromEntries(listed.map((keys) => [keys.name, keys]))
+  const twin = listed.find((keys) => services[keys.name] !== keys)
+  if (twin)
+    throw usageError(`Two folders are named ${twin.name}. Give ${twin.path} another "name" in its manifest.json`)
+
   const file = parseProjectFile(JSON.stringify({ name: defaultName(root), services }), root)
 
   return { ...file, placeOf: ([, key = '']) => join(root, services[key]?.path ?? '') }

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
-import { DeployError } from '../../base/errors.ts'
+import { DeployError, deployRefusal } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { ControlStore } from '../../base/store/control-store.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
@@ -117,12 +117,14 @@ export class StoredProposals implements Proposals {
       bundles: request.services.flatMap(({ request: { artifact } }) => artifact ?? []),
     }
     if (Buffer.byteLength(JSON.stringify(record)) > BYTES_MAX)
-      throw refusal(`The proposal is larger than ${BYTES_MAX / 1_024} KiB. Move large values into files`)
+      throw deployRefusal(`The proposal is larger than ${BYTES_MAX / 1_024} KiB. Move large values into files`)
     return this.#changes.run(async () => {
       for (const old of this.#records.all())
         if (old.expiresAtMs <= atMs || (old.project === project && old.by === by)) await this.#records.delete(old.id)
       if (this.#waiting().filter((each) => each.project === project).length >= PER_PROJECT_MAX)
-        throw refusal(`${project} already has ${PER_PROJECT_MAX} proposals. Ask an operator to approve or reject one`)
+        throw deployRefusal(
+          `${project} already has ${PER_PROJECT_MAX} proposals. Ask an operator to approve or reject one`,
+        )
       await this.#records.set(record.id, record)
       return this.#view(record)
     })
@@ -213,11 +215,11 @@ export class StoredProposals implements Proposals {
 /** Returns the plan that an approval would deploy, and the questions that the approval answers. */
 async function review(request: ProjectRequest, planned: Planner) {
   if (request.force || request.emptyVolumes)
-    throw refusal('An agent cannot use --force or --empty-volumes in production. Ask an operator to deploy this')
+    throw deployRefusal('An agent cannot use --force or --empty-volumes in production. Ask an operator to deploy this')
   // Its plan would also reveal whether a guessed value is the stored one.
   const [secret] = request.services.flatMap(({ secretValues = [] }) => secretValues)
   if (secret)
-    throw refusal(`An agent cannot set the secret ${secret.name} in production. Ask an operator to deploy this`)
+    throw deployRefusal(`An agent cannot set the secret ${secret.name} in production. Ask an operator to deploy this`)
   const { plan } = await planned(withApproval(request, []))
   // Starting without data is never approved: the plan's refusal stands.
   const approved = plan.services.flatMap(({ confirmations = [], ...each }) =>
@@ -233,8 +235,4 @@ function withApproval(request: ProjectRequest, approved: readonly PushQuestion[]
 function digestOf({ services }: ProjectRequest, plan: ProjectPlan): string {
   const changes = plan.services.map((each) => [each.service, each.changes, each.confirmations])
   return hash('sha256', JSON.stringify([services, changes, plan.unlisted, plan.restored]))
-}
-
-function refusal(message: string): DeployError {
-  return new DeployError('P2P_DEPLOY_REFUSED', message)
 }

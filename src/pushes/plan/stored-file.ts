@@ -1,6 +1,6 @@
 /* How a stored project file changes. Every change begins as a draft, which runs only once its push has been approved. */
 import { hash } from 'node:crypto'
-import { DeployError } from '../../base/errors.ts'
+import { deployRefusal } from '../../base/errors.ts'
 import { type FileReview, REMARKS_MAX, type Setup } from '../contract/setup.ts'
 import type { FileEdit, ProjectFiles, ProposedFile, StoredFile } from '../contract/stored-file.ts'
 import { isIdle, type Push } from './pushes.ts'
@@ -80,15 +80,16 @@ export function withEdit(file: FileRecord, { files, version, withHead }: FileEdi
 /** @throws {DeployError} P2P_DEPLOY_REFUSED */
 export function withoutDraft(file: FileRecord, version: number): FileRecord {
   requireVersion(file, version)
-  if (!file.draft) throw refused('The file has no draft to discard')
+  if (!file.draft) throw deployRefusal('The file has no draft to discard')
   if (file.isStandalone && !file.approved)
-    throw refused('The project has no earlier file to return to. To delete the project, use p2p repos remove')
+    throw deployRefusal('The project has no earlier file to return to. To delete the project, use p2p repos remove')
   return { ...file, version: version + 1, draft: undefined, isPending: false }
 }
 
 /** @throws {DeployError} P2P_DEPLOY_REFUSED unless the draft is the one that was planned */
 export function withApproval(file: FileRecord | undefined): FileRecord {
-  if (!file?.draft || file.isPending) throw refused('Nothing was approved: the file has changed. Review its new plan')
+  if (!file?.draft || file.isPending)
+    throw deployRefusal('Nothing was approved: the file has changed. Review its new plan')
 
   const { review: _review, ...approved } = file.draft
   return { ...file, approved, draft: undefined, setup: undefined }
@@ -118,11 +119,7 @@ export function withDraftChoice(push: Push, earlier: Push | undefined, file: Fil
 function requireVersion({ version, draft }: FileRecord, seen: number): void {
   if (seen === version) return
   const author = draft?.by === undefined ? '' : ` by ${draft.by.replace(/^person:/, '')}`
-  throw refused(
+  throw deployRefusal(
     `The file was changed${author} after you read it, so nothing was saved. Read version ${version}, and repeat your change`,
   )
-}
-
-function refused(message: string): DeployError {
-  return new DeployError('P2P_DEPLOY_REFUSED', message)
 }

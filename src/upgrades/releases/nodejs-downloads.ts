@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { EnvHttpProxyAgent, fetch } from 'undici'
-import { DeployError, messageOf } from '../../base/errors.ts'
+import { DeployError, deployRefusal, messageOf } from '../../base/errors.ts'
 import { isLoopback } from '../../base/net/is-loopback.ts'
 import { proxySettings } from '../../base/net/proxy-settings.ts'
 import type { Architecture } from '../../base/system/architecture.ts'
@@ -35,7 +35,7 @@ export class NodejsDownloads {
   constructor(environment: Readonly<Record<string, string | undefined>>) {
     const url = URL.parse(environment[MIRROR_VARIABLE] || OFFICIAL_SITE)
     if (!url || !isProtected(url) || url.username !== '' || url.password !== '')
-      throw refusal(`${MIRROR_VARIABLE} is not an HTTPS URL without a login. Correct it, or unset it`)
+      throw deployRefusal(`${MIRROR_VARIABLE} is not an HTTPS URL without a login. Correct it, or unset it`)
 
     this.host = url.host
     this.#site = url.href.replace(/\/+$/, '')
@@ -52,7 +52,7 @@ export class NodejsDownloads {
     const lines = [...Buffer.concat(parts).toString().matchAll(CHECKSUM_LINE)]
     const version = lines[0]?.[2]
     if (version === undefined || !`${version}.`.startsWith(`${requested}.`))
-      throw refusal(`${this.host} lists no archive of Node.js ${requested} for Linux. ${OFFLINE_FIX}`)
+      throw deployRefusal(`${this.host} lists no archive of Node.js ${requested} for Linux. ${OFFLINE_FIX}`)
 
     const checksums = new Map(lines.map(([, checksum = '', , architecture = '']) => [architecture, checksum]))
     return { version, checksums }
@@ -76,11 +76,11 @@ export class NodejsDownloads {
 
     const binary = await extractNodejs(hashed(), { name, file }, signal)
     if (hash.digest('hex') !== checksums.get(architecture))
-      throw refusal(
+      throw deployRefusal(
         `${name} from ${this.host} does not match its checksum in SHASUMS256.txt. Try again, or use another mirror`,
       )
     if (binary.version !== version || binary.architecture !== architecture)
-      throw refusal(
+      throw deployRefusal(
         `${name} from ${this.host} contains Node.js ${binary.version} for ${binary.architecture}. Use another mirror`,
       )
     return binary
@@ -95,7 +95,7 @@ export class NodejsDownloads {
     try {
       dispatcher = this.#createDispatcher()
       const response = await fetch(`${this.#site}/${path}`, { dispatcher, signal })
-      if (response.status === 404) throw refusal(`${this.host} has no ${what}. Check the version`)
+      if (response.status === 404) throw deployRefusal(`${this.host} has no ${what}. Check the version`)
       if (!response.ok) throw new Error(`it responded with status ${response.status}`)
       if (!isProtected(new URL(response.url))) throw new Error('it redirects to an address without HTTPS')
 
@@ -110,7 +110,7 @@ export class NodejsDownloads {
       if (error instanceof DeployError) throw error
       // fetch reports every network failure as "fetch failed".
       const reason = messageOf((error as Error).cause ?? error)
-      throw refusal(`Cannot download ${what} from ${this.host}: ${reason}. ${OFFLINE_FIX}`)
+      throw deployRefusal(`Cannot download ${what} from ${this.host}: ${reason}. ${OFFLINE_FIX}`)
     } finally {
       await dispatcher?.destroy()
     }
@@ -128,8 +128,4 @@ export class NodejsDownloads {
 /** The checksums come from the same place as the archives, so only the connection protects them. */
 function isProtected({ protocol, hostname }: URL): boolean {
   return protocol === 'https:' || (protocol === 'http:' && isLoopback(hostname))
-}
-
-function refusal(message: string): DeployError {
-  return new DeployError('P2P_DEPLOY_REFUSED', message)
 }

@@ -17,7 +17,7 @@ import { createKnownPeers } from '../../../src/node/membership/known-peers.ts'
 import { recallRevocations } from '../../../src/node/trust/recall-revocations.ts'
 import { type AskCoordinator, createRevocationSource } from '../../../src/node/trust/revocation-source.ts'
 import { createRevocationSaver, loadRevocations } from '../../../src/node/trust/saved-revocations.ts'
-import { Bans, CertificateAuthority, createEnrolment, RevocationLog } from '../../../src/pki/coordinator/index.ts'
+import { Bans, CertificateAuthority, CoordinatorEnrolment, RevocationLog } from '../../../src/pki/coordinator/index.ts'
 import { createWorkerCredentials, type EnrolmentDial } from '../../../src/pki/index.ts'
 import { createRecovery } from '../../../src/storage/index.ts'
 import { SimulatedClock, SimulatedNetwork, SimulatedRandom } from '../../../src/testing/index.ts'
@@ -189,7 +189,7 @@ export class TrustedCluster implements Disposable {
     machine.isRestored = false
     const bans = new Bans({ store, ca })
     await bans.start()
-    const enrolment = createEnrolment({
+    const enrolment = new CoordinatorEnrolment({
       ...needs,
       ca,
       bans,
@@ -200,7 +200,7 @@ export class TrustedCluster implements Disposable {
         return known.answer
       },
     })
-    await enrolment.start(signal)
+    await enrolment.start()
     const log = new RevocationLog({ ca, bans })
     const identity = machine.identify(credentials, ca.revocations, { clock, chains: this.#chains })
     const gossip = await machine.joinGossip(place, identity, [], (peer) => this.#serialOf(machine, peer))

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { startDev } from '../support/dev-process.ts'
@@ -228,16 +228,21 @@ class Run(BaseService):
   }
   const call = async (...args: string[]) => JSON.parse(await run('call', ...args, '--profile', 'dev'))
 
+  // What 3.20 has left.
+  await writeFolder(cwd, { 'all/.p2p/node/services/first/data/count': 'xxxx' })
+  mkdirSync(join(cwd, 'all/.p2p/services'))
+  symlinkSync(join(cwd, 'all/first'), join(cwd, 'all/.p2p/services/first'))
+
   const sitePort = await freePort()
   const first = await start('--site-port', String(sitePort))
   await first.said(/Preview visits at/)
   assert.equal(await (await fetch(`http://localhost:${sitePort}/`)).text(), 'page')
   assert.equal(await call('words/shout', 'text=a'), 'A')
-  assert.equal(await call('visits/add'), 1)
+  assert.equal(await call('visits/add'), 5)
   await first.stop()
 
   const second = await start()
-  assert.equal(await call('visits/add'), 2)
+  assert.equal(await call('visits/add'), 6)
   await second.stop()
 
   const reset = await start('--reset')

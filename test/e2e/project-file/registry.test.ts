@@ -139,7 +139,7 @@ async function startUser(t: TestContext, platform = 'linux/amd64') {
     'GET /api/deployments': { body: { deployments: [] } },
     'GET /api/artifacts': { body: { artifacts: [] } },
     'GET /api/projects': { body: { projects: [] } },
-    'GET /api/deployments/app': problem('P2P_DEPLOY_UNKNOWN', 404),
+    'GET /api/deployments/app': problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404),
     'POST /api/projects/shop/plan': problem('P2P_DEPLOY_REFUSED', 400),
   })
   node.answers['GET /api/layers'] = ({ path }) => ({

@@ -91,11 +91,10 @@ test(`a cluster of ${RELEASE_3_19.version} upgrades in two steps, while a worker
   const current = pack(P2P, cwd)
 
   await t.test('the new command refuses the old cluster', async () => {
-    for (const args of [['status'], ['deploy', 'writer'], ['upgrade', current]]) {
+    for (const args of [['status'], ['deploy', 'writer'], ['upgrade', current], ['stop', 'writer']]) {
       const stderr = await refused(args)
       assert.match(stderr, /The cluster runs 3\.19\.2/)
       assert.match(stderr, WAY_UP)
-      assert.doesNotMatch(stderr, /already accepted/)
     }
   })
 

@@ -186,7 +186,7 @@ suite('a connection', () => {
     await user.run(...ASK, '--url', third.url)
     assert.deepEqual(
       [node, second, third].map(({ requests }) => requests.map(({ path }) => path)),
-      [['/auth/token'], ['/api/nodes/pending'], ['/api/nodes/pending']],
+      [['/auth/token', '/auth/session'], ['/api/nodes/pending'], ['/api/nodes/pending']],
     )
     assert.equal((await user.run(...ASK, '--url', 'ftp://x')).code, 2)
   })
@@ -1065,6 +1065,21 @@ test('refuses a cluster below the version floor, whatever that answers', async (
       /error: The cluster runs 3\.19\.2, .* Upgrade to 3\.20 first.*\n\(P2P_CLI_RELEASE_UNSUPPORTED\)\n$/,
     )
   }
+})
+
+test('sends no change to a cluster below the version floor, and does not log in there', async (t) => {
+  const { user, node } = await cluster(t)
+  await user.run('login')
+  const login = join(user.home, '.config/p2p/login.json')
+  const stored = JSON.parse(readFileSync(login, 'utf8'))
+  // As an earlier command has stored it.
+  delete stored.profiles.default.is_supported
+  writeFileSync(login, JSON.stringify(stored))
+  node.answers['GET /auth/session'] = { body: {}, headers: { 'p2p-version': '3.19.2' } }
+
+  for (const args of [['nodes', 'unban', 'w1'], ['login']])
+    assert.match((await user.run(...args)).stderr, /The cluster runs 3\.19\.2/)
+  assert.ok(!node.requests.some(({ method }) => method === 'DELETE'))
 })
 
 suite('a CLI that is older than the cluster', () => {

@@ -48,6 +48,7 @@ async function watched(
   const asked: IncomingMessage[] = []
   let tokens = 0
   const server: Server = createServer({ cert: authority.cert, key: authority.key }, (request, answer) => {
+    if (request.url === '/auth/session') return void answer.end('{}')
     if (request.url === '/auth/token') {
       answer.setHeader('content-type', 'application/json')
       answer.end(JSON.stringify({ access_token: `t${++tokens}`, expires_in: 43_200, role: 'admin' }))

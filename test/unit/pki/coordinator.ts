@@ -11,7 +11,7 @@ import {
   Bans,
   type CertificateAuthorityOptions,
   CertificateAuthority,
-  createEnrolment,
+  CoordinatorEnrolment,
   type EnrolmentNeeds,
   type EnrolmentOptions,
 } from '../../../src/pki/coordinator/index.ts'
@@ -67,7 +67,7 @@ export async function startCoordinator(setup: CoordinatorSetup = {}): Promise<Co
   const ca = new CertificateAuthority(needs, setup.ca)
   const { fetchChallenge, recovery, resolveHost = () => Promise.reject(new Error('unknown host')) } = setup
   const bans = new Bans({ store, ca })
-  const enrolment = createEnrolment(
+  const enrolment = new CoordinatorEnrolment(
     {
       ...needs,
       ...setup.roles,

@@ -3,6 +3,8 @@ import { codeOf } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, descriptorOption, type FlagsOf } from '../../../client/options.ts'
 import { relativeTime } from '../../../base/text/relative-time.ts'
+import { callRoute } from '../../../client/session/api-client.ts'
+import { requireFloor } from '../../../client/session/require-floor.ts'
 import { checkedUrl } from '../../../client/session/checked-url.ts'
 import { chooseCredentialFile } from '../../../client/session/sign-in/credential-file.ts'
 import {
@@ -63,7 +65,10 @@ async function login(cli: CliContext, url: string | undefined, flags: LoginFlags
       : name === undefined
         ? await signIn(cli, await chooseCredentialFile(cli, flags.credentialFile), { url: requested, profile })
         : await signInByName(cli, requested, { ...flags, name, profile })
-  const files = writeLogin(cli, profile, created)
+  const target = { url: created.url, caCertificate: created.ca_certificate, accessToken: created.access_token }
+  await requireFloor((route) => callRoute(target, route))
+
+  const files = writeLogin(cli, profile, { ...created, is_supported: true })
   const more = profile === DEFAULT_PROFILE ? '' : ` --profile ${profile}`
   const rights = created.program === undefined ? created.role : `${created.program} token`
   const who = created.name === undefined ? rights : `${created.name}, ${rights}`

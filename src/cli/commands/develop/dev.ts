@@ -47,8 +47,8 @@ whole: its databases, services, programs and jobs, under the names that they hav
 production. Services and programs run in their source folders.
 
 Pages open in your browser and reload on save. If a service's new version fails to
-start, the previous one keeps running. The node listens only on 127.0.0.1 and stores
-its state in .p2p in the directory. Add --profile dev to any command to use this node.
+start, the previous one keeps running, unless it stores files. The node listens only on
+127.0.0.1, and keeps its state in .p2p. Add --profile dev to any command to use it.
 
 Development-only settings (never included in a bundle):
   secrets        p2p secrets set shop/smtp_password --profile dev

@@ -18,6 +18,8 @@ export interface Login {
   is_program?: true
   /** Set if the service account's token can do more than its role. */
   program?: 'deploy' | 'agent'
+  /** Set if `p2p login` has found that the cluster is not below the version floor. */
+  is_supported?: true | undefined
   /** Single-use refresh token for a user's session. */
   refresh_token?: string
   /** When the session expires, regardless of refreshes. */

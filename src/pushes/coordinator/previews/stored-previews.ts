@@ -1,4 +1,4 @@
-import { DeployError, messageOf } from '../../../base/errors.ts'
+import { DeployError, deployRefusal, messageOf } from '../../../base/errors.ts'
 import { SerialQueue } from '../../../base/async/serial-queue.ts'
 import { isServiceName } from '../../../base/services/service-name.ts'
 import type { Timer } from '../../../base/time.ts'
@@ -104,7 +104,7 @@ export class StoredPreviews implements Previews {
 
   disallow(project: string): Promise<void> {
     return this.#changes.run(async () => {
-      if (!this.#store.settings.get(project)) throw refusal(`Previews of ${project} are already not allowed`)
+      if (!this.#store.settings.get(project)) throw deployRefusal(`Previews of ${project} are already not allowed`)
       await this.#store.settings.delete(project)
     })
   }
@@ -184,11 +184,11 @@ export class StoredPreviews implements Previews {
   #requireOwnPrefix(project: string): void {
     const prefix = previewPrefixOf(project)
     if (this.#needs.state.plan(prefix) ?? this.#needs.projects.get(prefix))
-      throw refusal(`Previews would share the secrets ${prefix}/… with ${prefix}. Remove or rename that first`)
+      throw deployRefusal(`Previews would share the secrets ${prefix}/… with ${prefix}. Remove or rename that first`)
 
     const isWithin = (inner: string, outer: string): boolean => `${inner}-`.startsWith(`${previewPrefixOf(outer)}-`)
     const other = this.settings().find((each) => isWithin(project, each.project) || isWithin(each.project, project))
-    if (other) throw refusal(`The names of previews of ${project} and ${other.project} would overlap. Rename one`)
+    if (other) throw deployRefusal(`The names of previews of ${project} and ${other.project} would overlap. Rename one`)
   }
 
   /** A user's rehearsal needs no permission, because it gets no host and no data. */
@@ -197,7 +197,7 @@ export class StoredPreviews implements Previews {
     if (allowed) return isRehearsal ? { ...allowed, seed: undefined } : allowed
     if (!isRehearsal || isAgent) {
       const fix = `p2p previews allow ${project}${isRehearsal ? '' : ' --hosts PATTERN'}`
-      throw refusal(`Previews of ${project} are not allowed. Ask an admin to run: ${fix}`)
+      throw deployRefusal(`Previews of ${project} are not allowed. Ask an admin to run: ${fix}`)
     }
 
     this.#requireOwnPrefix(project)
@@ -206,10 +206,11 @@ export class StoredPreviews implements Previews {
 
   #requireOrdinary(project: string): void {
     const record = this.#store.previews.get(project)
-    if (record) throw refusal(`${project} is a preview of ${record.project}. Deploy it with --preview ${record.name}`)
+    if (record)
+      throw deployRefusal(`${project} is a preview of ${record.project}. Deploy it with --preview ${record.name}`)
     const isPrefix = this.settings().some((settings) => previewPrefixOf(settings.project) === project)
     if (isPrefix || project.endsWith(previewProjectOf('', DEPLOY_REHEARSAL)))
-      throw refusal(`The name ${project} is reserved for previews. Use --preview NAME, or choose another name`)
+      throw deployRefusal(`The name ${project} is reserved for previews. Use --preview NAME, or choose another name`)
   }
 
   /** @returns the settings that apply @throws {DeployError} unless the preview may be deployed now */
@@ -219,17 +220,20 @@ export class StoredPreviews implements Previews {
     const settings = this.#settingsFor(project, purpose)
     this.#requireSandbox(settings, purpose)
     const runsAs = previewProjectOf(project, name)
-    if (!isServiceName(runsAs)) throw refusal(`The name ${runsAs} is longer than 63 characters. Choose a shorter one`)
+    if (!isServiceName(runsAs))
+      throw deployRefusal(`The name ${runsAs} is longer than 63 characters. Choose a shorter one`)
     const record = this.#store.previews.get(runsAs)
     if (record?.project === project && !record.removal) {
       if (isRehearsal && record.rehearsal && record.rehearsal.id !== rehearsalId) throw rehearsalBusy(record)
       if (isAgent) requireOfAgent(record)
       if (isRehearsal !== (record.rehearsal !== undefined))
-        throw refusal(`${runsAs} is ${isRehearsal ? 'an ordinary preview' : 'in use by p2p try'}. Choose another name`)
+        throw deployRefusal(
+          `${runsAs} is ${isRehearsal ? 'an ordinary preview' : 'in use by p2p try'}. Choose another name`,
+        )
       return settings
     }
     if (name === DEPLOY_REHEARSAL && !isRehearsal)
-      throw refusal(`The name ${name} is reserved for the rehearsals of deploys. Give the preview another name`)
+      throw deployRefusal(`The name ${name} is reserved for the rehearsals of deploys. Give the preview another name`)
     const removal = this.#removals.get(runsAs)
     if (record?.removal && !removal?.isNameFree) {
       const cause = removal?.problem === undefined ? '' : ` (${removal.problem})`
@@ -244,14 +248,14 @@ export class StoredPreviews implements Previews {
       state.directories().some((directory) => directory.project === runsAs) ||
       secrets.facts(`${runsAs}/`).length > 0
     if (isTaken)
-      throw refusal(`A project, service or secret already has the name ${runsAs}. Give the preview another name`)
+      throw deployRefusal(`A project, service or secret already has the name ${runsAs}. Give the preview another name`)
     // Previews must not be able to hold up production.
     if (name !== DEPLOY_REHEARSAL && this.#previewsOf(project).length >= settings.max)
-      throw refusal(
+      throw deployRefusal(
         `${project} has reached its limit of ${settings.max} previews. Remove one with: p2p previews remove ${project} NAME`,
       )
     if (settings.seed !== undefined && !isAgent && !this.#hasBackup(settings.seed))
-      throw refusal(
+      throw deployRefusal(
         `Previews of ${project} are seeded from ${settings.seed}, which has no backup. Create one with: p2p backups run ${settings.seed}`,
       )
     return settings
@@ -262,7 +266,7 @@ export class StoredPreviews implements Previews {
     if (isRehearsal && isFromDeployer) return
 
     const message = previewRefusal(this.#needs.reconciler.planNodes(), settings)
-    if (message !== undefined) throw refusal(message)
+    if (message !== undefined) throw deployRefusal(message)
   }
 
   #hasBackup(project: string): boolean {
@@ -291,7 +295,7 @@ export class StoredPreviews implements Previews {
       const from = isAgent ? undefined : seed
       const current = this.#previewsOf(project).find((record) => record.name === name)
       if (branch !== undefined && (current?.branch ?? branch) !== branch)
-        throw refusal(`The preview ${name} belongs to the branch ${current?.branch}. Rename the branch ${branch}`)
+        throw deployRefusal(`The preview ${name} belongs to the branch ${current?.branch}. Rename the branch ${branch}`)
       // A failed seeding is repeated after the next deploy, which may fix it.
       const keepsData = current !== undefined && (current.problem === undefined || branch !== undefined)
       const deployedAtMs = this.#needs.clock.wallMs()
@@ -383,13 +387,13 @@ export class StoredPreviews implements Previews {
       const id = operation ?? (await restores.restore({ name: from, into: runsAs }, by)).id
       await save({ seed: { from, operation: id } })
       const restore = runner.get(id) && (await runner.ended(id))
-      if (restore?.state === 'failed') throw refusal(restore.message ?? 'the restore has failed')
+      if (restore?.state === 'failed') throw deployRefusal(restore.message ?? 'the restore has failed')
       for (const { service } of plansOf(runsAs, state.plans()).filter((plan) => deploymentOf(plan).release)) {
         await changes.deploy({ service, repeatsRelease: true, reason: `seeded from ${from}` }, by)
         const running = runner.workingOn(projectTarget(runsAs))
         if (running) await runner.ended(running.id)
         const { state: result, reason } = state.plan(service)?.rollout ?? {}
-        if (result !== 'succeeded') throw refusal(`${service}: ${reason}`)
+        if (result !== 'succeeded') throw deployRefusal(`${service}: ${reason}`)
       }
     } catch (error) {
       if (!(error instanceof DeployError) || error.code === 'P2P_DEPLOY_BUSY') throw error
@@ -431,14 +435,12 @@ function creatorOf(current: PreviewRecord | undefined, repository: string | unde
 /** Any other preview may hold seeded data, or the secrets that a user deployed it with. */
 function requireOfAgent({ name, isOfAgent }: PreviewRecord): void {
   if (!isOfAgent)
-    throw refusal(`An agent cannot change the preview ${name}, which someone else has deployed. Choose another name`)
+    throw deployRefusal(
+      `An agent cannot change the preview ${name}, which someone else has deployed. Choose another name`,
+    )
 }
 
 function rehearsalBusy({ project, name, by, isOfAgent }: PreviewRecord): DeployError {
   const message = `${actorOf(by)} is rehearsing another change of ${project}. To end that, run: p2p previews remove ${project} ${name}`
   return new DeployError('P2P_DEPLOY_BUSY', message, { rehearser: isOfAgent ? 'agent' : 'user' })
-}
-
-function refusal(message: string): DeployError {
-  return new DeployError('P2P_DEPLOY_REFUSED', message)
 }

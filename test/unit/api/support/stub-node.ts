@@ -12,7 +12,7 @@ import { createAuthenticator } from '../../../../src/api/auth/authenticator.ts'
 import { createUserServices } from '../../../../src/access/coordinator/user-services.ts'
 import { TokenIssuer } from '../../../../src/access/tokens/token-issuer.ts'
 import type { RpcRequest, ServiceDescription } from '../../../../src/service/definition/descriptor.ts'
-import { createHttpApi } from '../../../../src/api/http-api.ts'
+import { HttpApi } from '../../../../src/api/http-api.ts'
 import type { HttpApiNeeds } from '../../../../src/api/http-needs.ts'
 import type { ConnectionFacts, RouteHandler, Transport, UpgradeHandler } from '../../../../src/transport/index.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -202,7 +202,7 @@ export interface StubNode {
 /** Starts a node's HTTP API with all dependencies stubbed. Defaults to a coordinator without a CA. */
 export async function startStubNode(
   overrides: Partial<Omit<HttpApiNeeds, 'services'>> & { services?: Partial<HttpApiNeeds['services']> } = {},
-  options: { http2?: boolean; assetsDirectory?: string; loadApp?: Parameters<typeof createHttpApi>[2] } = {},
+  options: { http2?: boolean; assetsDirectory?: string; loadApp?: ConstructorParameters<typeof HttpApi>[2] } = {},
 ): Promise<StubNode> {
   const clock = new ManualClock()
   const transport = new StubTransport()
@@ -224,7 +224,7 @@ export async function startStubNode(
     },
     { cluster: () => 'blue', securityProfile: 'standard', bindAddress: '127.0.0.1' },
   )
-  const api = createHttpApi(
+  const api = new HttpApi(
     {
       clock,
       random: systemRandom,

@@ -31,8 +31,8 @@ services:
 async function askAndRemember(cleanup: Cleanup, form: Form): Promise<string> {
   const options = { form, packages: downloadedPackages('flask'), standIns: ['python'] as const }
   const { cluster, run, forge, create, push } = await startPlatform(cleanup, options)
-  const logAfter = async (variable: string): Promise<string> => {
-    await push('shop', 'Change a variable', { 'p2p.yaml': projectFile(variable) })
+  const logAfter = async (file: string): Promise<string> => {
+    await push('shop', 'Change a setting', { 'p2p.yaml': file })
     return run('repos', 'log', 'shop', '--follow')
   }
 
@@ -43,11 +43,11 @@ async function askAndRemember(cleanup: Cleanup, form: Form): Promise<string> {
     assert.match(await run('repos', 'log', 'shop', '--follow'), IGNORED)
     assert.match(await run('repos', 'list', '-o', 'json'), IGNORED)
 
-    const reused = await logAfter('TITLE: b')
+    const reused = await logAfter(`${projectFile('TITLE: a')}    memory: 200\n`)
     assert.match(reused, IGNORED)
     assert.doesNotMatch(reused, /Asking Flask/)
 
-    const fixed = await logAfter('APP_MODE: live')
+    const fixed = await logAfter(projectFile('APP_MODE: live'))
     assert.match(fixed, /Asking Flask/)
     assert.doesNotMatch(fixed, /warning:.*Flask/)
     return 'the warning ended with its cause'

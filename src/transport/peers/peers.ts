@@ -213,7 +213,7 @@ export class ChannelRegistry implements ReleasablePeers, Component {
     return channel instanceof Channel && channel.answers(limitMs)
   }
 
-  /** Closes a peer's channel, and refuses all further ones until the peer's process restarts. The peer is told the reason. */
+  /** Closes a peer's channel and tells the peer why. New channels from that peer are refused until its process restarts. */
   refuseProcess(channel: PeerChannel, reason: string): void {
     const { nodeId } = channel.peer
     const current = this.#channels.get(nodeId)

@@ -21,8 +21,8 @@ async function startDocker(t: TestContext, Version: string, DockerRootDir = '/va
   )
   t.after(() => server.close())
   await once(server.listen(socketPath), 'listening')
-  const complaints = async (): Promise<string> =>
-    (await checkEngine(socketPath, directory))
+  const complaints = async (hasRule = false): Promise<string> =>
+    (await checkEngine(socketPath, directory, async () => hasRule))
       .filter(({ result }) => result !== 'ok')
       .map(({ result, detail }) => `${result}: ${detail}`)
       .join('\n')
@@ -33,6 +33,7 @@ test('reports the Docker snap, and a Docker that exposes loopback ports', { skip
   const about = async (version: string, directory?: string) => (await startDocker(t, version, directory)).complaints()
   assert.equal(await about('28.0.0'), '')
   assert.match(await about('27.5.1'), /^warning: .*127\.0\.0\.1$/)
+  assert.equal(await (await startDocker(t, '27.5.1')).complaints(true), '', 'the firewall closes those ports')
   assert.match(await about('28.1.1', '/var/snap/docker/common/var-lib-docker'), /^problem: the Docker snap/)
 })
 

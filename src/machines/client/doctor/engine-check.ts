@@ -13,14 +13,18 @@ export const DOCKER_PROTECTS_LOOPBACK = 28
 const COMPOSE_MS_MAX = 20_000
 
 /** Checks that the node can use its container engine. Returns nothing if no engine is configured. */
-export async function checkEngine(socketPath: string | undefined, stateDirectory: string): Promise<DoctorFinding[]> {
+export async function checkEngine(
+  socketPath: string | undefined,
+  stateDirectory: string,
+  hasRule: () => Promise<boolean> = hasPortRule,
+): Promise<DoctorFinding[]> {
   if (socketPath === undefined) return []
   const { probeEngine } = await import('../../../node/index.ts')
   return probeEngine(socketPath).then(
     async ({ name, platform, directory }) => [
       ok(CHECK, `${name} (${platform}) at ${socketPath}`),
       ...checkAccess(socketPath, stateDirectory),
-      ...checkInstallation(name, directory, await hasPortRule()),
+      ...checkInstallation(name, directory, await hasRule()),
     ],
     (error: unknown) => [
       problem(CHECK, messageOf(error), `check the engine with: docker --host unix://${socketPath} version`),

@@ -47,10 +47,27 @@ export interface TaskDatabase {
   nodeId?: NodeId | undefined
   /** Set if it gets no new tasks, because the project's file no longer names it. */
   isFormer?: true
+  /** Set for the cluster's own database, which holds the tasks of every project that has none. No project can write to it. */
+  isShared?: true
+}
+
+/** A node whose disk holds the tasks that have an `id` or a `key`, where no database does. Those must all be in one place. */
+export interface TaskNode {
+  nodeId: NodeId
+  /** Set while its tasks have yet to move to their new place. */
+  isFormer?: true
+}
+
+/** Where the tasks of a project, or of the services outside projects, are stored. */
+export interface TaskPlan {
+  taskDatabases?: readonly TaskDatabase[]
+  taskNodes?: readonly TaskNode[]
+  /** The methods that its events invoke, in any project. */
+  eventMethods?: readonly EventMethod[]
 }
 
 /** A project as the signed plan describes it to the nodes that run its services. */
-export interface ProjectScope extends ServiceScope {
+export interface ProjectScope extends ServiceScope, TaskPlan {
   /** Tells it apart from a deleted project of the same name. Empty if the project was created without one. */
   id: string
   /** Includes removed ones, whose tasks may still wait. */
@@ -67,9 +84,6 @@ export interface ProjectScope extends ServiceScope {
   neighbours?: Readonly<Record<string, string>>
   /** Its services that a deploy is about to change. */
   changing?: readonly string[]
-  taskDatabases?: readonly TaskDatabase[]
-  /** Set if it has a database for tasks: the methods that its events invoke, in any project. */
-  eventMethods?: readonly EventMethod[]
 }
 
 /** One end of a message. A service outside projects has no scope. */

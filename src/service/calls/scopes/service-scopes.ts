@@ -7,6 +7,7 @@ import {
   type Party,
   type ProjectScope,
   type ServiceScope,
+  type TaskPlan,
 } from '../../../base/services/scope.ts'
 import { isBuiltInService } from '../../../base/services/service-name.ts'
 import { didYouMean } from '../../../base/text/did-you-mean.ts'
@@ -57,6 +58,11 @@ export class ServiceScopes {
   /** Like {@link of}, but also knows the services elsewhere whose tasks this node runs. */
   ofCaller(service: string): ProjectScope | undefined {
     return this.of(service) ?? this.#projects.values().find(({ services }) => services.includes(service))
+  }
+
+  /** Returns where the tasks of one of this node's services are stored. */
+  tasksOf(service: string): TaskPlan {
+    return this.of(service) ?? {}
   }
 
   projects(): ReadonlyMap<string, ProjectScope> {

@@ -202,6 +202,7 @@ def service_method(
     concurrency: int | None = None,
     queue: int | None = None,
     shared_cache: bool = False,
+    former_names: Sequence[str] | None = None,
 ) -> Callable[[Function], Function]: ...
 def service_method(
     description: Any = "",
@@ -219,6 +220,7 @@ def service_method(
     concurrency: int | None = None,
     queue: int | None = None,
     shared_cache: bool = False,
+    former_names: Sequence[str] | None = None,
 ) -> Any:
     """Makes a method callable. Its type hints become its schema, and an async generator becomes a stream.
 
@@ -242,6 +244,7 @@ def service_method(
             "cacheTtlMs": milliseconds(cache_ttl),
             "sharedCache": shared_cache or None,
             "on": [on] if isinstance(on, str) else on,
+            "formerNames": former_names,
             "timeoutMs": milliseconds(timeout),
             "idempotent": idempotent,
             "callers": callers,

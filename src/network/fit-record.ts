@@ -1,5 +1,11 @@
 import { Buffer } from 'node:buffer'
-import { ADDRESSES_MAX, type NodeRecord, SERVICES_MAX, type ServiceRecord } from '../base/cluster/member.ts'
+import {
+  ADDRESSES_MAX,
+  currentMethodsOf,
+  type NodeRecord,
+  SERVICES_MAX,
+  type ServiceRecord,
+} from '../base/cluster/member.ts'
 import { canonicalJson } from '../base/json/canonical-json.ts'
 import { LIMITS } from './swim/limits.ts'
 
@@ -79,7 +85,7 @@ function take(
     if (drafts.length < countMax && budget.take(sizeOf(shell) + 1)) drafts.push({ service, shell, methods: new Set() })
   }
   const candidates = drafts.flatMap((draft) =>
-    draft.service.methods.map((method, place) => ({
+    currentMethodsOf(draft.service).map((method, place) => ({
       draft,
       method,
       place,
@@ -93,8 +99,8 @@ function take(
   return drafts
 }
 
-/** The service without its methods and description. Private methods stay out, and their callers try them. */
-function shellOf({ idempotent, privateMethods, ...service }: ServiceRecord): ServiceRecord {
+/** The service without its methods and description. Private methods and former names stay out, and their callers try them. */
+function shellOf({ idempotent, privateMethods, formerNames: _, ...service }: ServiceRecord): ServiceRecord {
   return {
     ...service,
     description: '',

@@ -27,6 +27,7 @@ import type {
   ServiceMetricsSnapshot,
   ServiceMetricsSource,
 } from '../service/definition/descriptor.ts'
+import { namesOf } from '../service/definition/former-names.ts'
 import { type EventCounts, EventHub, type EventHubNeeds } from '../service/events/event-hub.ts'
 import { InlineEvents } from '../service/events/inline-events.ts'
 import type { OutsideOptions, WebClients } from './drivers/driver-needs.ts'
@@ -399,16 +400,18 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
     const { methods, isBuiltin } = this.#describe(service)
     const advertised = methods.filter(({ isPublic }) => isPublic || !isBuiltin)
     const idempotent = advertised.filter(({ isIdempotent }) => isIdempotent)
-    const privateMethods = advertised.flatMap(({ name, isPublic }) => (isPublic ? [] : name))
+    const privateMethods = advertised.filter(({ isPublic }) => !isPublic).flatMap(namesOf)
+    const formerNames = advertised.flatMap((method) => method.formerNames ?? [])
     const scope = this.scopes.of(service.name)
     const isExpected = !(service instanceof InstancePool && service.isStopped)
     const events = this.#events.patternsOf(service.name, isExpected)
     const record = service.record()
-    if (scope) record.methods = methods.flatMap(({ name, isPublic }) => (isPublic ? name : []))
+    record.methods = methods.filter(({ isPublic }) => isPublic).flatMap(namesOf)
     return {
       ...record,
       ...(record.methods.length === 0 && this.#expected.has(service.name) && WAITS_HERE),
-      ...(idempotent.length > 0 && { idempotent: idempotent.map(({ name }) => name) }),
+      ...(idempotent.length > 0 && { idempotent: idempotent.flatMap(namesOf) }),
+      ...(formerNames.length > 0 && { formerNames }),
       ...(privateMethods.length > 0 && { privateMethods }),
       ...(events.length > 0 && { events }),
       ...(events.length > 0 && scope && { scope: publicScope(scope) }),

@@ -14,6 +14,7 @@ import { withEventServices } from './calls/bound-service.ts'
 import { callContext } from './calls/call-context.ts'
 import type { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
 import type { LocalMethod } from './calls/dispatch/local-method.ts'
+import { checkFormerNames } from './definition/former-names.ts'
 import { describeMethod } from './definition/method-descriptor.ts'
 import { ResultsEpoch } from './calls/dispatch/result-cache.ts'
 import { MethodStats } from './calls/dispatch/method-stats.ts'
@@ -157,6 +158,7 @@ export class ServiceLifecycle {
     const issues = configIssues(source.config, this.#settings.config)
     const { methods } = source.create(this.#runtime, this.#runtime.proxy)
     checkMethodCount(methods.length)
+    checkFormerNames(this.name, methods)
     await prepareToDescribe(methods.flatMap(schemasOf))
     return {
       methods: methods.map(({ name, options }) => describeMethod(this.name, name, options)),
@@ -280,6 +282,7 @@ export class ServiceLifecycle {
       const body = source.create(this.#runtime, this.#runtime.proxy)
       this.#body = body
       checkMethodCount(body.methods.length)
+      checkFormerNames(this.name, body.methods)
       await prepareToDescribe(body.methods.flatMap(schemasOf))
       const limit = { limitMs: this.#options.startTimeoutMs, what: 'initialize', setting: 'startTimeoutMs', signal }
       await withinLimit(this.#needs.clock, limit, () => body.initialize())

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Member, MemberStatus, Membership } from '../../base/cluster/member.ts'
+import { currentMethodsOf, type Member, type MemberStatus, type Membership } from '../../base/cluster/member.ts'
 import { isoTime } from '../../base/time.ts'
 import { isBelowFloor, OLD_NODE_REMEDY, oldNodeCause } from '../../base/version-floor.ts'
 import type { DrainState, Orchestrator } from '../../deploy/contract/orchestrator.ts'
@@ -67,9 +67,9 @@ export function clusterNode({ record, status, sinceMs }: Member, wallMs: number,
     ...(isBelowFloor(version) && { attention: [`${oldNodeCause(record.nodeId, version)}. ${OLD_NODE_REMEDY}`] }),
     ...(paths.length > 0 && { paths: paths.map(({ nodeId, ...path }) => ({ node_id: nodeId, ...path })) }),
     services: Object.fromEntries(
-      record.services.map(({ name, version, health, description, methods }) => [
+      record.services.map(({ name, version, health, description, ...service }) => [
         name,
-        { version, status: health, description, methods },
+        { version, status: health, description, methods: currentMethodsOf(service) },
       ]),
     ),
     addresses: [...new Set(places.map((place) => place.host))],

@@ -1,4 +1,5 @@
 import type { UserRole } from '../../base/cluster/identity.ts'
+import { currentMethodsOf } from '../../base/cluster/member.ts'
 import type { CallRequest } from '../../rpc/index.ts'
 import type { JsonSchema, MethodDescriptor } from '../../service/index.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -28,7 +29,8 @@ export async function clusterMethods(
   const owners = new Map<string, { nodeId: string; names: readonly string[] }>()
   const self = membership.self().record.nodeId
   for (const { record, status } of membership.members()) {
-    for (const { name, methods } of status === 'alive' && record.nodeId !== self ? record.services : []) {
+    for (const { name, ...advertised } of status === 'alive' && record.nodeId !== self ? record.services : []) {
+      const methods = currentMethodsOf(advertised)
       if (methods.length === 0 || owners.has(name) || own.some((service) => service.name === name)) continue
       owners.set(name, { nodeId: record.nodeId, names: methods })
     }

@@ -16,6 +16,8 @@ export interface ServiceRecord {
   methods: string[]
   /** The methods that are not public. On other nodes, only the service itself and its project may call them. */
   privateMethods?: string[]
+  /** Those of `methods` and `privateMethods` that are former names of other methods. Calls are routed by them, and lists omit them. */
+  formerNames?: string[]
   /** Set if `methods` was truncated to fit into the node record. Callers must then ask the node whether an unlisted method exists. */
   hasMoreMethods?: true
   /** The `methods` that are safe to run twice. Calls to them are retried after a failure in transit. */
@@ -29,6 +31,11 @@ export interface ServiceRecord {
   scope?: ServiceScope
   /** Set for a TypeScript service of a project. See `ProjectScope.id`. */
   projectId?: string
+}
+
+/** Lists the public methods of a service, without their former names. */
+export function currentMethodsOf({ methods, formerNames }: Pick<ServiceRecord, 'methods' | 'formerNames'>): string[] {
+  return formerNames ? methods.filter((name) => !formerNames.includes(name)) : methods
 }
 
 /** Maximum number of named ports per service, and of instances per port, in a node's gossip record. */

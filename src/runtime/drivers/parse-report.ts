@@ -3,6 +3,7 @@ import { USER_ROLES } from '../../base/cluster/identity.ts'
 import { cutReason, cutText } from '../../base/text/cut-text.ts'
 import { LOG_LEVELS } from '../../base/logging/log.ts'
 import { isMethodName } from '../../rpc/index.ts'
+import { FORMER_NAMES_MAX } from '../../service/definition/former-names.ts'
 import { METRIC_NAME_CHARACTERS_MAX, METRIC_NAMES_MAX } from '../../service/sdk/service-metrics.ts'
 import type { ChildReport } from '../../service/child/child-message.ts'
 
@@ -12,6 +13,7 @@ import type { ChildReport } from '../../service/child/child-message.ts'
  */
 const METHODS_MAX = 130
 const TEXT_MAX = 10_000
+const TOPICS_MAX = 1_000
 const UNDESCRIBED_MAX = 1_000
 const CONFIG_ISSUES_MAX = 1_000
 
@@ -26,6 +28,8 @@ const METHOD = z.object({
   service: NAME,
   name: NAME.refine(isMethodName),
   description: TEXT,
+  formerNames: z.array(NAME.refine(isMethodName)).max(FORMER_NAMES_MAX).optional(),
+  topics: z.array(NAME).max(TOPICS_MAX).optional(),
   isPublic: z.boolean(),
   isUnmarked: z.boolean().optional(),
   timeoutMs: z.number().positive(),

@@ -19,6 +19,8 @@ export interface MethodDescriptor {
   description: string
   /** Earlier names of the method, under which calls and tasks still reach it. */
   formerNames?: readonly string[]
+  /** The topics, or topic prefixes, whose events the method handles. */
+  topics?: readonly string[]
   /** Whether users and all services may call the method. If false, only its own project may. `isPublicIn` has the exceptions. */
   isPublic: boolean
   /** Set for a Python method without the option `public`. It is private in a project, and public outside projects. */

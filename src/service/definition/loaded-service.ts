@@ -268,7 +268,7 @@ function checkMethod(service: string, name: string, options: MethodOptions): voi
 }
 
 /** Methods that the node adds to every service. */
-const RESERVED: ReadonlySet<string> = new Set(['ping', 'get_service_info'])
+export const RESERVED: ReadonlySet<string> = new Set(['ping', 'get_service_info'])
 
 /** Accepts a value of any type, because services written in JavaScript are not type-checked. */
 function text(value: unknown): string {

@@ -15,11 +15,14 @@ export function describeMethod(service: string, name: string, options: LoadedOpt
   const params = describeSchema(options.params, 'input', 'params', undescribed)
   const result = describeSchema(options.result, 'output', 'result', undescribed)
   const item = describeSchema(options.item, 'output', 'item', undescribed)
-  const { callers, rate, concurrency, queue } = options
+  const { callers, rate, concurrency, queue, formerNames = [] } = options
+  const topics = [options.on ?? []].flat()
   return {
     service,
     name,
     description: options.description,
+    ...(formerNames.length > 0 && { formerNames }),
+    ...(topics.length > 0 && { topics }),
     isPublic: options.public ?? false,
     ...(options.isUnmarked && { isUnmarked: true }),
     ...(callers && { callers }),

@@ -36,6 +36,8 @@ export interface MethodOptions<
    * goes to one instance of the service. The call is queued as a task and retried until it succeeds.
    */
   on?: string | readonly string[]
+  /** The names that the method had before it was renamed. Calls and tasks under these names still reach it. */
+  formerNames?: readonly string[]
   /**
    * Schema that validates the parameters. The method receives the parsed value. Positional parameters are mapped to the schema's keys in
    * order.

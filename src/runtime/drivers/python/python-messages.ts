@@ -12,6 +12,7 @@ const METHOD = z.object({
   callers: z.array(z.string()).optional(),
   requiredRole: z.enum(USER_ROLES).optional(),
   on: z.array(z.string()).optional(),
+  formerNames: z.array(z.string()).optional(),
   stream: z.boolean().optional(),
   timeoutMs: z.number(),
   idempotent: z.boolean().optional(),

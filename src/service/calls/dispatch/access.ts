@@ -4,6 +4,7 @@ import type { ProjectScope } from '../../../base/services/scope.ts'
 import { isBuiltInService, isReservedName } from '../../../base/services/service-name.ts'
 import type { ReceivedCall } from '../../../rpc/index.ts'
 import type { MethodDescriptor } from '../../definition/descriptor.ts'
+import { namesOf } from '../../definition/former-names.ts'
 import { isSibling, resolveService, type ServiceScopes } from '../scopes/service-scopes.ts'
 import type { LocalMethod } from './local-method.ts'
 
@@ -14,7 +15,13 @@ export type KnownScopes = Pick<ServiceScopes, 'of' | 'ofCaller'>
 /** Whether users and the services of other projects may call a method. @param scope that of the method's service */
 export function isPublicIn(scope: ProjectScope | undefined, method: MethodDescriptor): boolean {
   const isPublic = method.isPublic && !(method.isUnmarked && scope?.isSeparate)
-  return isPublic || (scope?.methodGrants?.includes(nameOf(method)) ?? false)
+  return isPublic || isGranted(scope, method)
+}
+
+/** A grant survives a rename for as long as the method accepts its former name. */
+function isGranted(scope: ProjectScope | undefined, method: MethodDescriptor): boolean {
+  const grants = scope?.methodGrants
+  return grants !== undefined && namesOf(method).some((name) => grants.includes(`${method.service}/${name}`))
 }
 
 /**
@@ -62,7 +69,7 @@ function mayCallPrivate(method: MethodDescriptor, caller: NodeCaller, self: Node
   if (nodeId !== self || scope?.isSeparate) return false
 
   const callerScope = scopes?.ofCaller(service)
-  return !callerScope?.isSeparate || (callerScope.methodGrants?.includes(nameOf(method)) ?? false)
+  return !callerScope?.isSeparate || isGranted(callerScope, method)
 }
 
 function unlistedCallerRefusalOf(

@@ -96,7 +96,7 @@ export class MethodDispatcher {
   /** Adds methods, replacing any with the same name. In-flight calls to the replaced methods continue. */
   add(methods: Iterable<LocalMethod>): void {
     for (const method of methods) {
-      this.#methods.set(method.name, method)
+      for (const name of fullNamesOf(method)) this.#methods.set(name, method)
       if (isGuarded(method.descriptor)) this.#guards.set(method, new MethodGuard(this.#needs.clock, method.descriptor))
     }
   }
@@ -106,9 +106,10 @@ export class MethodDispatcher {
     const nowMs = this.#needs.clock.nowMs()
     for (const [name, atMs] of this.#removed) if (nowMs - atMs >= RECORD_MS_MAX) this.#removed.delete(name)
     for (const method of methods) {
-      if (this.#methods.get(method.name) === method) {
-        this.#methods.delete(method.name)
-        if (!method.isBuiltin) this.#removed.set(method.name, nowMs)
+      for (const name of fullNamesOf(method)) {
+        if (this.#methods.get(name) !== method) continue
+        this.#methods.delete(name)
+        if (!method.isBuiltin) this.#removed.set(name, nowMs)
       }
       this.#guards.delete(method)
     }
@@ -120,6 +121,7 @@ export class MethodDispatcher {
     return atMs !== undefined && this.#needs.clock.nowMs() - atMs < RECORD_MS_MAX
   }
 
+  /** Also finds a method by a former name. */
   find(name: string): LocalMethod | undefined {
     return this.#methods.get(name)
   }
@@ -455,6 +457,10 @@ export class MethodDispatcher {
     }
     return nextMs
   }
+}
+
+function fullNamesOf({ name, descriptor: { service, formerNames = [] } }: LocalMethod): string[] {
+  return [name, ...formerNames.map((former) => `${service}/${former}`)]
 }
 
 /** @returns the value, or a promise of it */

@@ -2,6 +2,7 @@ import { didYouMean } from '../../../base/text/did-you-mean.ts'
 import { NetworkError, type P2PError, RpcError } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
 import {
+  currentMethodsOf,
   isOnline,
   type Member,
   type Membership,
@@ -407,7 +408,11 @@ function methodsOf({ methods, privateMethods }: ServiceRecord, isToSibling: bool
 }
 
 function methodNames({ services }: NodeRecord, isToSibling: boolean): string[] {
-  return services.flatMap((service) => methodsOf(service, isToSibling).map((method) => `${service.name}/${method}`))
+  return services.flatMap((service) =>
+    currentMethodsOf({ ...service, methods: [...methodsOf(service, isToSibling)] }).map(
+      (method) => `${service.name}/${method}`,
+    ),
+  )
 }
 
 function remember(cache: Map<CallTarget, Map<string, Route>>, target: CallTarget, method: string, route: Route): void {

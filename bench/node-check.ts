@@ -74,7 +74,8 @@ export async function benchNodeCheck(options: { nodes: number; projects: number;
     router: () => ({ list: () => [], gateways: () => ['n0', 'n1'] }),
     neededForControl: () => [],
     bucketStatusOf: () => ({ copies: [] }),
-    scopes: { taskDatabasesOf: () => [], hasCallers: () => false },
+    scopes: { places: { databaseOf: () => undefined, holdsTasks: () => false }, canQueueTasks: () => false },
+    sharedDatabase: { obstacle: () => undefined },
     settings: { growthOf: () => undefined, declinesBackups: () => false },
   })
   const checkMs: number[] = []

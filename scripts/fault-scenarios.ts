@@ -93,6 +93,7 @@ const WHOLE = {
   'bucket-power-containers': ['bucket-copies', [...ROUND_TRIP, 'bubblewrap', 'garage', 'loop devices']],
   'bucket-backups': ['bucket-backups', [...ROUND_TRIP, 'bubblewrap', 'garage']],
   'rows-and-uploads': ['rows-and-uploads', [...POSTGRES_COPIES, 'garage', 'loop devices']],
+  'shared-tasks': ['shared-tasks', POSTGRES_COPIES],
   'task-ledger': ['task-ledger', POSTGRES_COPIES],
   'confirmed-writes': ['confirmed-writes', POSTGRES_COPIES],
   'copies-failover': ['database-copies', POSTGRES_COPIES],

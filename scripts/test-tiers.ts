@@ -91,6 +91,7 @@ const DATA_FILES = [
   'test/faults/deploy/confirmed-writes.test.ts',
   'test/faults/node/recovery.test.ts',
   'test/faults/storage/linearizability.test.ts',
+  'test/faults/tasks/shared-tasks.test.ts',
   'test/faults/tasks/task-ledger.test.ts',
 ]
 

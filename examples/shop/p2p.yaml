@@ -1,5 +1,4 @@
 name: shop
-tasks: db # Tasks and events are stored in this database, so they survive the loss of a machine.
 services:
   db: { database: "postgres:17" }
   web:

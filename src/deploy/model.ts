@@ -5,7 +5,7 @@ import type { NodeId } from '../base/cluster/identity.ts'
 import type { UsePermit } from '../base/services/uses.ts'
 import type { Replication } from '../databases/contract/replication.ts'
 import type { BucketLayout } from '../buckets/contract/layout.ts'
-import type { OtherScope, ProjectScope } from '../base/services/scope.ts'
+import type { OtherScope, ProjectScope, TaskPlan } from '../base/services/scope.ts'
 import type { Site } from '../base/services/pages.ts'
 
 export type { AssignmentReport, LeaseReport, MoveProgress, PlanReport, UnusedData } from './contract/node-report.ts'
@@ -58,6 +58,8 @@ export interface NodePlan {
   scopes?: readonly ProjectScope[]
   /** The environments and previews of the cluster, if one of `scopes` may call other projects. */
   otherScopes?: readonly OtherScope[]
+  /** Where the tasks of services outside projects are stored. It lists the cluster's own database whenever a scope does. */
+  tasks?: TaskPlan
   /** Services of this node that an operation or a rollout keeps stopped. Requests wait for them. */
   held?: readonly string[]
   /** Those of them that a rollout keeps stopped. Its deadlines limit the wait. */
@@ -66,3 +68,6 @@ export interface NodePlan {
   /** Leases that this node holds or witnesses. Present, even if empty, while the coordinator needs reports on this node's leases. */
   leases?: readonly Lease[]
 }
+
+/** The parts of a node's plan that say whom its services reach, and where their tasks are stored. */
+export type PlannedMessaging = Pick<NodePlan, 'scopes' | 'otherScopes' | 'tasks'>

@@ -91,7 +91,8 @@ export class StandaloneService {
     this.#source = sourceOf(service, manifest, options.nameOfClass)
     this.name = this.#source.name
     const scopes = {
-      of: () => project && { ...project.scope, eventMethods: this.#hub.eventMethodsOf(this.name) },
+      of: () => project?.scope,
+      tasksOf: () => (project ? { eventMethods: this.#hub.eventMethodsOf(this.name) } : {}),
       ofCaller: () => undefined,
     }
     this.#dispatch = new MethodDispatcher({ clock, random, log, scopes }, nodeId)

@@ -4,13 +4,14 @@ import type { Component } from '../base/component.ts'
 import { messageOf } from '../base/errors.ts'
 import type { Logger } from '../base/logging/log.ts'
 import type { Random } from '../base/random.ts'
-import type { ProjectScope } from '../base/services/scope.ts'
+import { SHARED_TASK_DATABASE } from '../base/services/databases.ts'
+import type { TaskPlan } from '../base/services/scope.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../base/store/control-store.ts'
 import type { Clock, Timer } from '../base/time.ts'
 import { type Caller, contextOfNode } from '../service/index.ts'
 import type { HeldTasks, TaskHoldings } from './contract/task-holdings.ts'
 import type { TaskList } from './contract/task-list.ts'
-import type { TaskMove } from './contract/task-transfer.ts'
+import type { TaskDestination, TaskMove } from './contract/task-transfer.ts'
 
 const OFFLINE_KEY = 'tasks/offline'
 const REVIEW_MS = 1_000
@@ -31,13 +32,21 @@ export interface ClusterTasksNeeds {
   drained: () => ReadonlyMap<NodeId, unknown>
   /** Whether a node was revoked or removed, so that it will not return. */
   isRevoked: (nodeId: NodeId) => boolean
-  /** Whether a user has stopped a service. */
-  isStopped: (service: string) => boolean
+  /** Whether nobody expects a database to run tasks, because a user has stopped it or it has never had any. */
+  isIdle: (service: string) => boolean
   /** Also knows the services that a project no longer has. */
   projectOf: (service: string) => string | undefined
-  /** Returns a project's scope, if it has or has had a database for its tasks. */
-  scopeWithTasks: (project: string) => ProjectScope | undefined
+  /** Returns where a project's tasks belong. @param project undefined for the services outside projects */
+  ownerOf: (project: string | undefined) => TaskOwner
 }
+
+/** A project, or the services outside projects. */
+interface TaskOwner extends TaskPlan {
+  /** See `ProjectScope.id`. */
+  id: string
+}
+
+type Origins = TaskHoldings['origins']
 
 /** The tasks on the disk of a node that is offline, as it last reported them. */
 export interface LostTasks {
@@ -109,7 +118,7 @@ export class ClusterTasks implements Component {
   databaseProblems(): { service: string; problem: string }[] {
     const databases = this.#onlineHoldings().flatMap(([, holdings]) => holdings.databases)
     return databases.flatMap(({ service, problem }) =>
-      problem === undefined || this.#needs.isStopped(service) ? [] : { service, problem },
+      problem === undefined || this.#needs.isIdle(service) ? [] : { service, problem },
     )
   }
 
@@ -164,33 +173,70 @@ export class ClusterTasks implements Component {
     }
   }
 
-  /** Tasks belong in their project's database if it has one, and otherwise on the disk of a node that is not drained. */
   #movesOf(nodeId: NodeId, { origins, databases }: TaskHoldings): TaskMove[] {
-    const { projectOf, scopeWithTasks, drained } = this.#needs
-    const scopeOf = (service: string): ProjectScope | undefined => scopeWithTasks(projectOf(service) ?? '')
-    const moves: TaskMove[] = []
+    return [
+      ...databases.flatMap((each) => this.#movesFromDatabase(nodeId, each)),
+      ...this.#movesFromDisk(nodeId, origins),
+    ]
+  }
 
-    for (const { service, count = 0 } of databases) {
-      const scope = count > 0 ? scopeOf(service) : undefined
-      const isFormer = scope?.taskDatabases?.some((each) => each.service === service && each.isFormer)
-      if (scope && isFormer) moves.push({ database: service, to: databaseOf(scope) ?? { nodeId } })
+  /** Tasks leave a database that is not the one for their project's new tasks. */
+  #movesFromDatabase(nodeId: NodeId, held: TaskHoldings['databases'][number]): TaskMove[] {
+    const { projectOf, ownerOf } = this.#needs
+    const { service: database } = held
+    const destinationOf = (owner: TaskOwner): TaskDestination | undefined => {
+      const current = owner.taskDatabases?.find(({ isFormer }) => !isFormer)
+      if (current) return current.service === database ? undefined : databaseOf(owner)
+      return { nodeId: nodeOf(owner) ?? nodeId }
     }
 
-    const held = origins.filter(({ count }) => count > 0)
-    const scopes = new Map(held.flatMap(({ service }) => scopeOf(service) ?? []).map((each) => [each.project, each]))
-    for (const scope of scopes.values()) {
-      const to = databaseOf(scope)
-      if (to) moves.push({ project: { id: scope.id, services: [...scope.services] }, to })
-    }
+    // A project can write any origin into its own database. A deleted project has no place, and its tasks are erased.
+    if (database === SHARED_TASK_DATABASE && held.origins)
+      return this.#byOwner(held.origins).flatMap(({ owner, project }) => {
+        const to = (owner.taskDatabases ?? owner.taskNodes) && destinationOf(owner)
+        return to ? { database, project, to } : []
+      })
+
+    const owner = hasTasks(held) ? ownerOf(projectOf(database)) : undefined
+    const isFormer = owner?.taskDatabases?.some((each) => each.service === database && each.isFormer)
+    const to = owner && isFormer ? destinationOf(owner) : undefined
+    return to ? [{ database, to }] : []
+  }
+
+  /** Tasks leave a disk for their project's database. Without one, they leave a node that is drained or no longer the one for IDs and keys. */
+  #movesFromDisk(nodeId: NodeId, origins: Origins): TaskMove[] {
+    const { membership, drained } = this.#needs
+    const owners = this.#byOwner(origins)
+    const isListed = ({ taskNodes = [] }: TaskOwner): boolean => taskNodes.some((each) => each.nodeId === nodeId)
+
+    const moves = owners.flatMap(({ owner, project }): TaskMove | [] => {
+      const successor = isListed(owner) ? nodeOf(owner) : undefined
+      const to = databaseOf(owner) ?? (successor !== undefined && successor !== nodeId && { nodeId: successor })
+      return to && isOnline(membership.get(to.nodeId)) ? { project, to } : []
+    })
 
     // A drain does not wait for the next report.
-    const mayHold = held.length > 0 || origins.some((each) => each.is_queueing) || !this.#emptied.has(nodeId)
-    const successor = drained().has(nodeId) && mayHold ? this.#leastBusyNode() : undefined
-    if (successor !== undefined) {
-      this.#emptied.add(nodeId)
-      moves.push({ to: { nodeId: successor } })
-    }
-    return moves
+    const mayHold = owners.length > 0 || origins.some((each) => each.is_queueing) || !this.#emptied.has(nodeId)
+    if (!drained().has(nodeId) || !mayHold) return moves
+
+    // Tasks with an ID or a key must not end up on any other node than the one that the plans name.
+    const all = [this.#needs.ownerOf(undefined), ...owners.map(({ owner }) => owner)]
+    const [named] = all.filter(isListed).flatMap((owner) => nodeOf(owner) ?? [])
+    const successor = named ?? this.#leastBusyNode()
+    if (successor === undefined || successor === nodeId) return moves
+
+    this.#emptied.add(nodeId)
+    return [...moves, { to: { nodeId: successor } }]
+  }
+
+  /** Groups the services that have tasks in a store by their project. */
+  #byOwner(origins: Origins): { owner: TaskOwner; project: NonNullable<TaskMove['project']> }[] {
+    const { projectOf, ownerOf } = this.#needs
+    const byProject = Map.groupBy(origins.filter(hasTasks), ({ service }) => projectOf(service))
+    return [...byProject].map(([name, own]) => {
+      const owner = ownerOf(name)
+      return { owner, project: { id: owner.id, services: own.map(({ service }) => service) } }
+    })
   }
 
   #leastBusyNode(): NodeId | undefined {
@@ -237,7 +283,8 @@ export class ClusterTasks implements Component {
       }
 
       // A drained node has stopped queueing, and another problem names its tasks.
-      const origins = drained().has(nodeId) ? [] : (holdings?.origins ?? [])
+      const reported = drained().has(nodeId) ? [] : (holdings?.origins ?? [])
+      const origins = reported.filter(({ count, is_queueing: isQueueing }) => count > 0 || isQueueing)
       this.#reported.delete(nodeId)
       if (origins.length > 0 && !lost.has(nodeId) && !isRevoked(nodeId))
         lost.set(nodeId, { nodeId, origins, hasLeft: member.status === 'left', sinceMs: member.sinceMs })
@@ -262,11 +309,19 @@ export class ClusterTasks implements Component {
   }
 }
 
-function databaseOf({ taskDatabases = [] }: ProjectScope): TaskMove['to'] | undefined {
+function databaseOf({ taskDatabases = [] }: TaskPlan): TaskDestination | undefined {
   const { service, nodeId } = taskDatabases.find(({ isFormer }) => !isFormer) ?? {}
   return nodeId === undefined ? undefined : { nodeId, database: service }
 }
 
-function totalOf(origins: TaskHoldings['origins']): number {
+function nodeOf({ taskNodes = [] }: TaskPlan): NodeId | undefined {
+  return taskNodes.find(({ isFormer }) => !isFormer)?.nodeId
+}
+
+function hasTasks({ count = 0, finished = 0 }: { count?: number | undefined; finished?: number | undefined }): boolean {
+  return count + finished > 0
+}
+
+function totalOf(origins: Origins): number {
   return origins.reduce((sum, { count }) => sum + count, 0)
 }

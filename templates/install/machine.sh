@@ -142,6 +142,11 @@ install_packages() {
   say "Installing$offered"
   # The node runs etcd itself, so the package must not start another one.
   case $offered in *etcd-server*) systemctl mask --quiet etcd.service ;; esac
+  # The same holds for PostgreSQL, whose package would create a server on port 5432.
+  case $offered in *postgresql*)
+    mkdir -p /etc/postgresql-common/createcluster.d
+    write_file /etc/postgresql-common/createcluster.d/p2p-core.conf 'create_main_cluster = false' ;;
+  esac
   again=
   if [ -e "$unfinished" ]; then
     # These cannot finish every package, and the installation below reports what remains.

@@ -88,6 +88,7 @@ inspect() {
   fact missing "$(missing_packages)"
   if is_wanted security-updates; then fact security_updates "$(updates_state)"; fi
   if command -v etcd >/dev/null; then fact etcd yes; fi
+  if has_postgres; then fact postgres yes; fi
   if lacks_launcher; then fact lacks_launcher yes; fi
   if is_wanted nftables && ! systemctl is-active --quiet p2p-ports; then fact lacks_port_rule yes; fi
   docker_fact
@@ -161,6 +162,10 @@ open_firewall() {
   done
 }
 
+has_postgres() {
+  ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1
+}
+
 # At a machine's first boot, cloud-init may still change the package sources.
 wait_for_cloud_init() {
   cloud-init status 2>/dev/null | grep -q '^status: running' || return 0
@@ -176,7 +181,11 @@ prepare() {
     command -v etcd >/dev/null || fail 'Several coordinators need etcd. Install the package etcd-server, or use --coordinators 1' ;;
   esac
   if [ "$had_sandbox" != "$(command -v bwrap || :)" ]; then : >"$needs_restart"; fi
-  fact missing "$(missing_packages)"
+  # A node looks for database servers when its process starts.
+  case $packages in *postgresql*)
+    if has_postgres; then : >"$needs_reload"; else not_offered=postgresql; fi ;;
+  esac
+  fact missing "$(missing_packages) ${not_offered:-}"
   docker_fact
   [ -n "$digest" ] || return 0
   rm -rf "$new"

@@ -49,6 +49,20 @@ export const DATABASE_COPIES = 3
 
 const TASK_DATABASE_KIND: DatabaseKind = 'postgres'
 
+/** The service that stores the tasks of all that have no PostgreSQL with copies of their own. The leader creates it. */
+export const SHARED_TASK_DATABASE = 'cluster_tasks'
+
+/** Its secrets. They are in no folder, so that no project can own them. */
+export const SHARED_TASK_SECRETS = {
+  admin: `${SHARED_TASK_DATABASE}.admin-password`,
+  user: `${SHARED_TASK_DATABASE}.user`,
+  password: `${SHARED_TASK_DATABASE}.password`,
+} as const
+
+export function isSharedTaskSecret(name: string): boolean {
+  return Object.values<string>(SHARED_TASK_SECRETS).includes(name)
+}
+
 /** Formats a kind and version: `PostgreSQL 17`. */
 export function databaseTitle({ kind, version }: DatabaseVersion): string {
   return `${DATABASE_TITLES[kind]} ${version}`

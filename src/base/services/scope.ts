@@ -45,9 +45,9 @@ export interface TaskDatabase {
   service: string
   /** The node that stores and runs the tasks: that of the primary. Absent while there is none. */
   nodeId?: NodeId | undefined
-  /** Set if it gets no new tasks, because the project's file no longer names it. */
+  /** Set if it gets no new tasks, and those in it move on. That includes a project's database without copies, where the cluster has its own. */
   isFormer?: true
-  /** Set for the cluster's own database, which holds the tasks of every project that has none. No project can write to it. */
+  /** Set for the cluster's own database, which holds the tasks of every project that has none with copies. No project can write to it. */
   isShared?: true
 }
 

@@ -32,7 +32,7 @@ import { DataUsers } from './data-users.ts'
 import { type AgentArtifacts, loadSecrets, specOf, type SpecNeeds } from './deployment-spec.ts'
 import { NodeUnusedData } from './node-unused-data.ts'
 import { NodeLeases } from './node-leases.ts'
-import { applyScopes, messagingReport } from './plan-scopes.ts'
+import { applyScopes, foldersReport, messagingReport } from './plan-scopes.ts'
 import { Prefetcher } from './prefetcher.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseCommandRunner } from './release-command-runner.ts'
@@ -274,6 +274,7 @@ export class DeployAgent implements Component {
       ...this.#leases.report(),
       ...(unusedData.length > 0 && { unusedData }),
       ...(written.length > 0 && { written }),
+      ...(messaging && foldersReport(messaging, this.#needs.host)),
       assignments: [...this.#reconcilers.values()].map((reconciler) => {
         const release = this.#releaseCommands.get(reconciler.service)?.report()
         const replica = this.#replicas.report(reconciler.service)

@@ -1,6 +1,7 @@
 import type { ProjectScope } from '../../base/services/scope.ts'
+import { runsProgram } from '../../base/services/service-name.ts'
 import type { ServiceHost, ServiceManager } from '../../runtime/index.ts'
-import type { AssignmentReport, NodePlan } from '../model.ts'
+import type { AssignmentReport, NodePlan, PlanReport } from '../model.ts'
 
 type Messaging = Pick<ServiceManager, 'scopes' | 'eventMethodsOf'>
 
@@ -16,7 +17,7 @@ export function applyScopes({ scopes }: Messaging, host: ServiceHost, plan: Node
   })
 
   scopes.apply(
-    { scopes: [...planned, ...previews], others: plan?.otherScopes ?? [], services: deployments },
+    { scopes: [...planned, ...previews], others: plan?.otherScopes ?? [], tasks: plan?.tasks, services: deployments },
     (service) => host.stateOf(service) !== undefined,
   )
 }
@@ -24,4 +25,17 @@ export function applyScopes({ scopes }: Messaging, host: ServiceHost, plan: Node
 export function messagingReport(messaging: Messaging, service: string): Pick<AssignmentReport, 'eventMethods'> {
   const eventMethods = messaging.eventMethodsOf(service)
   return eventMethods.length > 0 ? { eventMethods } : {}
+}
+
+/** Lists the services in the node's services directory that can queue tasks and receive events. */
+export function foldersReport(messaging: Messaging, host: ServiceHost): Pick<PlanReport, 'folders'> {
+  const folders = host
+    .states()
+    .filter(({ origin, kind }) => origin === 'folder' && !runsProgram(kind))
+    .map(({ name: service, instances }) => {
+      const starts = instances.flatMap(({ state, startedAtMs = 0 }) => (state === 'running' ? startedAtMs : []))
+      const startedAtMs = starts.length > 0 ? Math.round(Math.min(...starts)) : undefined
+      return { service, startedAtMs, ...messagingReport(messaging, service) }
+    })
+  return folders.length > 0 ? { folders } : {}
 }

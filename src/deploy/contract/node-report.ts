@@ -168,6 +168,18 @@ const REPORT = z.object({
   ),
   /** Data that instances have written outside their volumes. */
   written: optional(z.array(WRITTEN_DATA).max(4 * ASSIGNMENTS_MAX)),
+  /** The services in the node's services directory, apart from programs. `startedAtMs` is that of the oldest running instance. */
+  folders: optional(
+    z
+      .array(
+        z.object({
+          service: z.string().max(63),
+          startedAtMs: optional(COUNT),
+          eventMethods: ASSIGNMENT.shape.eventMethods,
+        }),
+      )
+      .max(ASSIGNMENTS_MAX),
+  ),
   /** Human-readable descriptions of the parts of this report that the coordinator ignored because it could not parse them. */
   unreadable: z.array(z.string()).exactOptional(),
 })

@@ -1,3 +1,4 @@
+import { isSharedTaskSecret, SHARED_TASK_DATABASE } from '../../base/services/databases.ts'
 import { type Deployment, type DeployPlan, secretNamesOf } from '../contract/deployment.ts'
 import { deploymentOf, lastGood, type ServicePlan } from '../plan/index.ts'
 import type { ClusterUseOf } from '../secrets/secret-store.ts'
@@ -17,7 +18,7 @@ export function checkClusterSecrets(
   const held = earlier.flatMap((deployment) => (deployment ? secretNamesOf(deployment) : []))
   const found = secretNamesOf(next).flatMap((name) => {
     const use = clusterUseOf(name)
-    if (use === undefined) return []
+    if (use === undefined || (next.service === SHARED_TASK_DATABASE && isSharedTaskSecret(name))) return []
     const variable = Object.entries(next.inherited?.secrets ?? {}).find(([, secret]) => secret === name)?.[0]
     const fix =
       variable === undefined ? 'give the service its own secret' : `remove or rename the project variable ${variable}`

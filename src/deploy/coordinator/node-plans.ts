@@ -2,7 +2,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { parseUse, type UsePermit } from '../../base/services/uses.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
-import type { Assignment, NodePlan, PlanReport } from '../model.ts'
+import type { Assignment, NodePlan, PlannedMessaging, PlanReport } from '../model.ts'
 import { deploymentOf, idleAssignment, lastGood, leasesOf, usePermits } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { PlanContent } from './plan-sender.ts'
@@ -20,7 +20,7 @@ export interface NodePlansNeeds {
   /** Is called once for all nodes. */
   sites(): ReturnType<typeof planSites>
   /** Is called once for all nodes. The result computes the scopes in one node's plan. */
-  scopes?: () => (nodeId: NodeId, assignments: readonly Assignment[]) => Pick<PlanContent, 'scopes' | 'otherScopes'>
+  scopes?: () => (nodeId: NodeId, assignments: readonly Assignment[]) => PlannedMessaging
 }
 
 /** Derives the content of each node's plan from the plans of the services. */

@@ -70,7 +70,8 @@ export class PlanSender {
 
     const { content, digest } = fitted
     const provided = state.sent(nodeId)
-    const isEmpty = content.assignments.length === 0 && !content.isDraining && !content.leases && !content.upcoming
+    const { assignments, isDraining, leases, upcoming, scopes, tasks } = content
+    const isEmpty = assignments.length === 0 && !isDraining && !leases && !upcoming && !scopes && !tasks
     if (!provided && isEmpty) return
     const isNew = provided?.digest !== digest
     if (!this.#needs.isHeard(nodeId)) {

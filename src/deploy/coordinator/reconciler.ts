@@ -51,6 +51,8 @@ export interface ReconcilerNeeds extends AgentCallNeeds, ClusterViewNeeds, NodeP
   replication: ReplicationPlanner
   advice: LostDataAdvice
   databaseEvidence?: (service: string) => DatabaseEvidence | undefined
+  /** Stores what the next plans rely on. Is called once for each pass. */
+  beforePlans?: () => Promise<void>
   /** Is called once for each pass. See {@link spareNodes}. */
   statelessSites(): (deployment: Deployment) => boolean
   /** Is called once for each pass. See `ReconcileInput.backedUpMs`. */
@@ -389,6 +391,7 @@ export class Reconciler {
     await state.setPlans(replaced.filter(({ service }) => changed.has(service)))
     this.#placements = placements
     await this.#stepLeases()
+    await this.#needs.beforePlans?.()
     await this.#sendAll(changed.size > 0 ? this.spares() : input.spares)
     this.#nextPass?.cancel()
     // Witnesses are first reviewed once all nodes have had time to report to this coordinator.

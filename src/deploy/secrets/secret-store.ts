@@ -2,6 +2,7 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import { type ControlStore, jsonValue, parseJsonValue } from '../../base/store/control-store.ts'
 import { DeployError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { isSharedTaskSecret } from '../../base/services/databases.ts'
 import { type KnownProjects, ProjectIndex } from '../../base/services/project-index.ts'
 import type { Clock } from '../../base/time.ts'
 import type { SecretFacts, SecretValue } from '../contract/secrets.ts'
@@ -65,6 +66,8 @@ export class SecretStore {
   constructor(needs: SecretStoreNeeds) {
     const { zoneUsing = () => undefined, isBackupCredential, configuredUseOf } = needs
     this.clusterUseOf = (name) => {
+      if (isSharedTaskSecret(name)) return "a login of the cluster's database for tasks"
+
       const zone = zoneUsing(name)
       if (zone !== undefined) return `the credential of the DNS zone ${zone}`
       return isBackupCredential?.(name) ? 'the credentials of backups' : configuredUseOf?.(name)

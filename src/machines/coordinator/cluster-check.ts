@@ -21,6 +21,7 @@ import type { HeldTasks } from '../../tasks/contract/task-holdings.ts'
 import type { BucketStatus } from '../../buckets/contract/bucket-schemas.ts'
 import type { ReplicationStatus } from '../../databases/contract/database-schemas.ts'
 import type { ProjectScopes } from '../../deploy/coordinator/scopes/project-scopes.ts'
+import type { TaskPlaces } from '../../deploy/coordinator/scopes/task-places.ts'
 import type { DataSafety } from '../contract/data-safety.ts'
 import { dataSafety, type SafetyFacts } from '../plan/data-safety.ts'
 import type { FileProtection } from './file-protection.ts'
@@ -41,7 +42,8 @@ export interface ClusterCheckNeeds {
   neededForControl: () => readonly NodeId[]
   bucketStatusOf: (service: string) => BucketStatus
   tasks?: { held(): readonly HeldTasks[]; knowsHoldings(): boolean } | undefined
-  scopes: Pick<ProjectScopes, 'taskDatabasesOf' | 'hasCallers'>
+  scopes: Pick<ProjectScopes, 'canQueueTasks'> & { places: Pick<TaskPlaces, 'databaseOf' | 'holdsTasks'> }
+  sharedDatabase: { obstacle(): string | undefined }
   settings: Pick<FileProtection, 'growthOf' | 'declinesBackups'>
 }
 
@@ -128,9 +130,12 @@ export class ClusterCheck implements NodeCheck {
       new Set(some.flatMap(({ project }) => project ?? []))
     const previews = projectsOf([...deployments.values()].filter(isPreview))
     const projects = projectsOf([...deployments.values()]).difference(previews)
-    const queues = [...projects].flatMap((project) => {
-      const database = scopes.taskDatabasesOf(project).find(({ isFormer }) => !isFormer)?.service
-      return database !== undefined || scopes.hasCallers(project, { needsBundle: true }) ? { project, database } : []
+    const queues = [undefined, ...projects].flatMap((project) => {
+      const { service: database, isShared } = scopes.places.databaseOf(project) ?? {}
+      const isUsed = database !== undefined && !isShared && scopes.places.holdsTasks(database)
+      // An unused queue in the project's database adds nothing to that database's entry. Outside projects, a disk is listed once it has tasks.
+      const isListed = isShared ?? (project !== undefined && database === undefined)
+      return isUsed || (isListed && scopes.canQueueTasks(project)) ? { project, database } : []
     })
 
     const withHomes = [...reports.values()].flatMap(({ assignments }) =>
@@ -153,6 +158,8 @@ export class ClusterCheck implements NodeCheck {
       canBackUp: backups.defaults.isPossible,
       unkeptHomes: new Set(withHomes.map(({ service }) => service)),
       tasks: (tasks?.held() ?? []).filter(({ project = '' }) => !previews.has(project)),
+      taskDatabaseOf: (project) => scopes.places.databaseOf(project)?.service,
+      sharedObstacle: () => this.#needs.sharedDatabase.obstacle(),
       knowsTasks: tasks?.knowsHoldings() ?? true,
       growthOf: (service) => settings.growthOf(service, nodes),
       declinesBackups: (service) => settings.declinesBackups(service),

@@ -19,7 +19,7 @@ export interface SafetyFacts extends DataFacts, TaskRiskFacts {
   /** The directories, apart from those of previews. They may be empty. */
   directories: readonly BackedUpData[]
   /** The projects that can queue tasks, each with the database that has them, if any. */
-  queues: readonly { project: string; database: string | undefined }[]
+  queues: readonly { project: string | undefined; database: string | undefined }[]
   /** Whether every online node has reported the tasks on its disk. */
   knowsTasks: boolean
   /** Undefined unless the service has one copy, and its file allows more. The obstacle is a clause, and absent if it can get more now. */
@@ -240,7 +240,7 @@ function safetyOfTasks(project: string | undefined, stored: readonly DataSafety[
   const name = project === undefined ? 'tasks' : `${project}/tasks`
   const common = { name, kind: 'tasks' as const, project, services: [], lacks: [], offers: [] }
   const held = facts.tasks?.filter((each) => each.project === project) ?? []
-  const { database } = facts.queues.find((queue) => queue.project === project) ?? {}
+  const { database = facts.taskDatabaseOf?.(project) } = facts.queues.find((each) => each.project === project) ?? {}
   const holder = stored.find((each) => each.name === database)
   if (holder && held.length === 0) return { ...holder, ...common, stored_in: holder.name }
 
@@ -252,9 +252,7 @@ function safetyOfTasks(project: string | undefined, stored: readonly DataSafety[
   }
   const total = counts.reduce((sum, count) => sum + count, 0)
   const isReachable = held.every(({ nodeId }) => isOnline(facts.nodes.find((node) => node.nodeId === nodeId)))
-  const fix = holder
-    ? `They move to ${holder.name} once their node reaches it. See: p2p tasks`
-    : taskFix(project, facts)
+  const fix = taskFix(project, { ...facts, taskDatabaseOf: () => holder?.name })
   const text = `Tasks of ${project ?? 'services outside projects'} wait on the disk of one machine, without a backup`
   return {
     ...common,

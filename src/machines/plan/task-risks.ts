@@ -1,4 +1,3 @@
-import { canHoldTasks } from '../../base/services/databases.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { plural } from '../../base/text/plural.ts'
 import type { Deployment } from '../../deploy/contract/deployment.ts'
@@ -9,6 +8,10 @@ export interface TaskRiskFacts {
   deployments: ReadonlyMap<string, Deployment>
   /** The tasks that only one machine has, apart from those of previews. */
   tasks?: readonly HeldTasks[]
+  /** Returns the database that gets a project's new tasks. */
+  taskDatabaseOf?: (project: string | undefined) => string | undefined
+  /** Says why the cluster has no database of its own for tasks, as a clause. */
+  sharedObstacle?: () => string | undefined
 }
 
 /** Returns the tasks that would be lost with a node, and how to keep them. */
@@ -21,10 +24,15 @@ export function taskRisks(nodeId: NodeId, facts: TaskRiskFacts): { risks: NodeLo
   return { risks, fixes: held.map(({ project }) => taskFix(project, facts)) }
 }
 
-export function taskFix(project: string | undefined, { deployments }: TaskRiskFacts): string {
-  if (project === undefined) return 'To keep tasks in a database, put their services in a p2p.yaml with "tasks: db"'
+/** Says how a project's tasks get off the nodes' disks. */
+export function taskFix(project: string | undefined, { taskDatabaseOf, sharedObstacle }: TaskRiskFacts): string {
+  const database = taskDatabaseOf?.(project)
+  if (database !== undefined) return `The tasks move to ${database} once their node reaches it. See: p2p tasks`
 
-  const server = deployments.values().find((each) => each.project === project && canHoldTasks(each.database))
-  const key = server?.service.startsWith(`${project}-`) ? server.service.slice(project.length + 1) : 'db'
-  return `To keep the tasks of ${project} in ${server?.service ?? 'PostgreSQL'}, add ${server ? '' : 'such a database and '}"tasks: ${key}" to p2p.yaml`
+  const own =
+    project === undefined
+      ? 'To keep tasks in a database, put their services in a p2p.yaml with a PostgreSQL'
+      : `To keep the tasks of ${project} in a database, add a PostgreSQL to its p2p.yaml`
+  const obstacle = sharedObstacle?.()
+  return obstacle === undefined ? own : `${own}. The cluster has no database for them, because ${obstacle}`
 }

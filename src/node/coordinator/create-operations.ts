@@ -61,6 +61,7 @@ export interface OperationsNeeds
   router: () => HostRouter
   visits: SiteVisits
   isPreview: (project: string) => boolean
+  beforeRollout: RolloutHooks['beforeRollout']
   build: StepRunner<'build'>
   accounts: StepRunner<'accounts'>
   upgrades: OperationHandlers
@@ -98,6 +99,7 @@ export function createOperations(needs: OperationsNeeds): {
   const imports = new Imports({ ...needs, runner, changes })
   const rollouts: RolloutHooks = {
     requestOf: withBuiltBundle,
+    beforeRollout: needs.beforeRollout,
     beforeReleaseCommand: (project, context) => backups.beginPeriods(project, context),
     beginReleaseCommandCheck: (service, options) => beginReleaseCommandCheck(needs, service, options),
     afterRollout: async (service, context) =>

@@ -90,7 +90,11 @@ import { removedSecrets } from '../migrations/cluster/0013-removed-secrets.ts'
 import { projectScopes } from '../migrations/cluster/0014-project-scopes.ts'
 import { Migrations } from '../migrations/migrations.ts'
 import { type TaskCounts, withWaitingTasks } from '../../deploy/coordinator/scopes/waiting-tasks.ts'
-import type { HeldTasks } from '../../tasks/contract/task-holdings.ts'
+import type { HeldTasks, TaskHoldings } from '../../tasks/contract/task-holdings.ts'
+import { ClusterMessagingStore } from '../../deploy/coordinator/scopes/cluster-messaging.ts'
+import { TaskPlaces } from '../../deploy/coordinator/scopes/task-places.ts'
+import { TaskPlaceRecorder } from '../../deploy/coordinator/scopes/task-place-recorder.ts'
+import { SharedTaskDatabase, type SharedTaskDatabaseNeeds } from '../../databases/coordinator/shared-task-database.ts'
 import { LastResult } from '../../base/last-result.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
@@ -116,7 +120,12 @@ export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prep
   deployers?: Deployers
   /** Absent if the nodes have no tasks. */
   tasks?: TaskCounts & { held(): HeldTasks[]; knowsHoldings(): boolean }
+  /** Returns the tasks in a node's latest report. */
+  holdingsOf?: (nodeId: NodeId) => TaskHoldings | undefined
+  /** Whether a node was revoked or removed, so that it will not return. */
+  isRevoked?: (nodeId: NodeId) => boolean
   repack?: FileProtectionNeeds['repack']
+  packManifest?: SharedTaskDatabaseNeeds['packManifest']
   /** Returns the free space on the disk of a node's state directory, if the node has reported it. */
   freeDiskOf?: (nodeId: NodeId) => number | undefined
   /** Whether a service account has this name, although gossip does not list it. */
@@ -170,10 +179,13 @@ export function createDeployCoordinator(
   const isMigrated = (): boolean => migrations.has(SEPARATE_PROJECTS) && !isProjectImplicit
   const confinement = new ProjectConfinement({ ...needs, log, records, isMigrated, onChange })
   const runningOperations = (): ReturnType<OperationStore['running']> => operationStore.running()
-  const scopes = new ProjectScopes({ state, records, artifacts, membership, confinement, runningOperations })
+  const messaging = new ClusterMessagingStore(store)
+  const reports = (): ReturnType<Reconciler['reports']> => reconciler.reports()
+  const messagingNeeds = { state, records, messaging, reports }
+  const places = new TaskPlaces({ ...messagingNeeds, membership })
+  const scopes = new ProjectScopes({ ...needs, ...messagingNeeds, places, confinement, runningOperations })
   const accessNeeds = { ...needs, log, state, records, callers, scopes, confinement, isPreview, onChange }
   const grants = new ProjectGrants(accessNeeds)
-  const messagingNeeds = { state, records, reports: (): ReturnType<Reconciler['reports']> => reconciler.reports() }
   const reconciler = new Reconciler({
     ...needs,
     log,
@@ -188,6 +200,7 @@ export function createDeployCoordinator(
     },
     databaseEvidence: (service): ReturnType<RolloutWatch['evidenceOf']> => rolloutWatch.evidenceOf(service),
     scopes: () => scopes.forPlans(),
+    beforePlans: (): Promise<void> => placeRecorder.record(),
     upcomingBundles: () => operationStore.upcomingBundles(),
     statelessSites: () => statelessSites({ routed: hosts?.list() ?? [], artifacts }),
     sites: (): ReturnType<typeof planSites> =>
@@ -202,6 +215,13 @@ export function createDeployCoordinator(
         },
         hostLayout,
       ),
+  })
+  const placeNeeds = { ...needs, ...messagingNeeds, log, places, scopes, reconciler }
+  const placeRecorder = new TaskPlaceRecorder(placeNeeds)
+  const sharedDatabase: SharedTaskDatabase = new SharedTaskDatabase({
+    ...placeNeeds,
+    secrets: secretStore,
+    deploy: (request, by): Promise<unknown> => changes.deploy(request, by),
   })
   const retained: RetainedBundles = new RetainedBundles(state, versionsKept, () => {
     const needed = [
@@ -247,6 +267,7 @@ export function createDeployCoordinator(
     router: () => hosts,
     scopes,
     settings: fileProtection,
+    sharedDatabase,
     tasks: needs.tasks,
     bucketStatusOf: (service): BucketStatus => orchestrator.get(service).bucket ?? { copies: [] },
     neededForControl: needs.neededForControl ?? (() => [identity.nodeId]),
@@ -264,6 +285,7 @@ export function createDeployCoordinator(
     variablesOf: (project) => (project === undefined ? undefined : variableSetOf(variableNeeds, project)),
     features: [
       databaseDeployments,
+      sharedDatabase.feature,
       bucketDeployments,
       bucketCopies,
       deploymentBackups((): DefaultBackups => serviceBackups.defaults),
@@ -324,7 +346,7 @@ export function createDeployCoordinator(
     },
     { softwareVersion },
   )
-  const partialChanges = new PartialChanges({ ...shared, ...variableNeeds, artifacts })
+  const partialChanges = new PartialChanges({ ...shared, ...variableNeeds, artifacts, scopes })
   const { runner, replacements, changes, imports, operations } = createOperations({
     ...shared,
     random: needs.random,
@@ -342,6 +364,7 @@ export function createDeployCoordinator(
     store: operationStore,
     backups: serviceBackups,
     upgrades: upgrades.handlers,
+    beforeRollout: (request, context) => sharedDatabase.beforeRollout(request, context),
     accounts: accountsStep(databaseNeeds),
     build: buildStep({ ...moverNeeds, artifacts, isPreview, secrets: secretStore }),
   })
@@ -361,6 +384,7 @@ export function createDeployCoordinator(
     scopes,
     confinement,
     access: grants,
+    sharedDatabaseNotes: () => sharedDatabase.notes(),
     tasks: needs.tasks,
     limitChecks,
     features,
@@ -437,6 +461,7 @@ export function createDeployCoordinator(
       runner.start()
       previews.start()
       limits.start()
+      sharedDatabase.start()
     },
     recovery: new PlanRecovery({ ...moverNeeds, verifier, recovery, artifacts, secrets: secretStore }),
     secrets: new ManagedSecrets({
@@ -484,6 +509,7 @@ export function createDeployCoordinator(
             await state.load()
             await secretStore.load()
             await records.load()
+            await messaging.load()
             confinement.load()
             await previewStore.load()
             await proposals.load()
@@ -541,6 +567,7 @@ export function createDeployCoordinator(
       confinement.start()
       migrations.start()
       reconciler.start()
+      placeRecorder.start()
       serviceBackups.start()
       // Wait for the nodes' reports, which reveal whether this coordinator's state is stale. With stale state, the coordinator might remove
       // bundles that the nodes are still running.
@@ -551,8 +578,9 @@ export function createDeployCoordinator(
       deletions.stop()
       rolloutWatch.stop()
       confinement.stop()
+      placeRecorder.stop()
       await Promise.all([migrations.stop(), previews.stop(), limits.stop(), runner.stop(), serviceBackups.stop()])
-      await reconciler.stop()
+      await Promise.all([reconciler.stop(), sharedDatabase.stop()])
     },
   }
 }

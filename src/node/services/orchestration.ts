@@ -1,5 +1,6 @@
 import { join } from 'node:path'
-import { repackBundle } from '../../updates/coordinator/replace-images.ts'
+import { packManifest, repackBundle } from '../../updates/coordinator/replace-images.ts'
+import type { NodeId } from '../../base/cluster/identity.ts'
 import { isReservedName } from '../../base/services/service-name.ts'
 import { VERSION } from '../../base/version.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
@@ -30,6 +31,12 @@ export function createOrchestration(
     const release = coordinator.upgrades.artifactInUse()
     return release === undefined ? digests : new Set([...digests, release])
   }
+  // No repository can have this name.
+  const packing = { bundles: store, uploads: repository, directory: join(checkouts, '.copies') }
+  const taskFacts = {
+    holdingsOf: (nodeId: NodeId) => metrics.taskHoldingsOf(nodeId),
+    isRevoked: (nodeId: NodeId) => ca.holder(nodeId)?.revoked_at_ms !== undefined,
+  }
   const tasks: ClusterTasks = new ClusterTasks(
     {
       clock,
@@ -38,12 +45,11 @@ export function createOrchestration(
       store: term.store,
       calls: services,
       membership: node.gossip,
-      holdingsOf: (nodeId) => metrics.taskHoldingsOf(nodeId),
+      ...taskFacts,
       drained: () => coordinator.orchestrator.drains(),
-      isRevoked: (nodeId) => ca.holder(nodeId)?.revoked_at_ms !== undefined,
-      isStopped: (service) => coordinator.scopes.isStopped(service),
+      isIdle: (service) => coordinator.scopes.isStopped(service) || !coordinator.scopes.places.holdsTasks(service),
       projectOf: (service) => coordinator.scopes.projectOf(service),
-      scopeWithTasks: (project) => coordinator.scopes.withTasks(project),
+      ownerOf: (project) => coordinator.scopes.taskOwnerOf(project),
     },
     identity,
   )
@@ -75,11 +81,12 @@ export function createOrchestration(
       members: () => people.admin.projectsByMember(),
       deployers: projectDeployers(people.users, Object.values(config.oidc?.roles ?? {})),
       tasks,
+      ...taskFacts,
+      packManifest: (manifest) => packManifest(packing, manifest, AbortSignal.timeout(REPACK_MS_MAX)),
       freeDiskOf: (nodeId) => metrics.freeDiskOf(nodeId),
       repack: (bundle, change) =>
         repackBundle(
-          // No repository can have this name.
-          { bundles: store, uploads: repository, directory: join(checkouts, '.copies') },
+          packing,
           bundle,
           (metadata) => ({ ...metadata, manifest: change(metadata.manifest) }),
           AbortSignal.timeout(REPACK_MS_MAX),

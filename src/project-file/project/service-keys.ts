@@ -268,7 +268,7 @@ export const PROJECT_FILE = z.strictObject({
   env: FLAG_KEYS.env.optional(),
   /** [Backup settings](docs/reference/project-file.md#backups) for every service, except `dump` and `load`. */
   backup: PROJECT_BACKUP.optional(),
-  /** The key of a PostgreSQL service that [holds the project's tasks](docs/reference/sdk.md#tasks), so that they survive the loss of a machine. */
+  /** The key of the PostgreSQL service that [stores the project's tasks](docs/reference/task-storage.md). Only needed to choose among several. */
   tasks: TEXT.optional(),
   /** With `auto`, the cluster undoes a change that [fails its trial](docs/reference/trials.md). With `manual`, the default, it only reports it. */
   undo: UNDO_MODE.optional(),

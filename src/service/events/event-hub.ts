@@ -43,7 +43,7 @@ export interface EventHubNeeds {
   /** Receives a span for each event that a subscriber handles. */
   spans?: SpanListener | undefined
   /** Absent if no service belongs to a project. */
-  scopes?: Pick<ServiceScopes, 'of'> | undefined
+  scopes?: Pick<ServiceScopes, 'of' | 'tasksOf'> | undefined
   /** Stores an event as one task for each of these methods. Resolves when they are durable. */
   queueEvent?: ((event: PublishedEvent, methods: readonly string[]) => Promise<void>) | undefined
   /** Called when the subscriptions change, because they are part of this node's gossip record. */
@@ -130,7 +130,8 @@ export class EventHub {
     const event: PublishedEvent = { topic, from, ...cause, data: new RawJson(text) }
 
     const scope = this.#needs.scopes?.of(service)
-    const invoked = scope?.eventMethods?.filter(({ pattern }) => matchesTopic(pattern, topic)) ?? []
+    const { eventMethods = [] } = this.#needs.scopes?.tasksOf(service) ?? {}
+    const invoked = eventMethods.filter(({ pattern }) => matchesTopic(pattern, topic))
     const allowed = invoked.filter(({ publishers }) => publishers?.includes(service) ?? true)
     const queued = [...new Set(allowed.map(({ method }) => method))]
     const publication: Publication = { event, scope, queued }

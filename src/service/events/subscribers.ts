@@ -162,11 +162,13 @@ export class Subscribers {
     const turns = new Map<string, Subscriber[]>()
     let delivered = 0
     for (const subscriber of this.#all) {
-      const { service, pattern, delivery } = subscriber.subscription
+      const { service, pattern, delivery, method } = subscriber.subscription
       if (!matchesTopic(pattern, event.topic) || !admits(subscriber.subscription)) continue
+
+      // A method has one subscription for each of its patterns, and gets an event through only one of them.
+      const turn = method === undefined ? subscriber.handler : `${service}/${method}`
       if (delivery === 'all') delivered += this.#push(subscriber, waiting)
-      else if (balanced.has(service))
-        turns.set(subscriber.handler, [...(turns.get(subscriber.handler) ?? []), subscriber])
+      else if (balanced.has(service)) turns.set(turn, [...(turns.get(turn) ?? []), subscriber])
     }
     for (const instances of turns.values()) delivered += this.#push(this.#pick(instances, this.#rotation), waiting)
     if (turns.size > 0) this.#rotation++

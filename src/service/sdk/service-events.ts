@@ -22,14 +22,14 @@ export interface SubscribeOptions<Data = unknown> {
 
 /**
  * Publishes and subscribes to events within the service's environment. A subscription gets each event at most once: it is lost if the subscriber
- * exits, is unreachable or falls too far behind. If you cannot afford that, use a method with `on`, and `tasks` in p2p.yaml.
+ * exits, is unreachable or falls too far behind. If you cannot afford that, use a method with `on`.
  */
 export interface ServiceEvents<Event extends ServiceEvent = ServiceEvent> {
   /**
    * Publishes an event without waiting for its delivery.
    * @param topic dot-separated words of letters, digits, `_` and `-`; at most 128 characters
    * @param data any JSON value of at most 1 MiB
-   * @returns a promise that confirms the publication. With `tasks` in p2p.yaml, every method with `on` then has the event as a task. If you do
+   * @returns a promise that confirms the publication. Every method with `on` then has the event as a task. If you do
    * not await it, a failure is only logged
    * @throws {RpcError} P2P_RPC_INVALID_PARAMS if the topic or the data is invalid
    */

@@ -146,7 +146,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   ],
   'tasks-on-lost-node': [
     'tasks',
-    'Start {node} again, and they run. If it is lost, so are they: queue that work again, and run p2p nodes remove {node}. With "tasks: db" in p2p.yaml, tasks survive a machine',
+    'Start {node} again, and they run. If it is lost, so are they: queue that work again, and run p2p nodes remove {node}. To keep tasks safe in future, see: p2p data check',
   ],
   'tasks-unavailable': ['tasks', 'Check the database: p2p why {service}'],
   'inherited-access': ['deploy', 'Keep or remove the grants with p2p projects allow'],

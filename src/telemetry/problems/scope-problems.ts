@@ -26,7 +26,7 @@ export function removedTaskDatabaseProblem({ project, service }: { project: stri
     cause: 'tasks-unavailable',
     severity: 'warning',
     title: `${project} keeps its tasks in ${service}, which has been removed`,
-    detail: "The tasks in it do not run, and new ones are only on one node's disk.",
+    detail: 'The tasks in it do not run, and new ones are stored elsewhere.',
     remedy: `To bring it back with its tasks, run this in the folder of ${project}: p2p deploy`,
   }
 }

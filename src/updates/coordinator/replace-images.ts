@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import type { BundleManifest } from '../../bundles/archive/bundle-manifest.ts'
 import type { ArtifactUploads } from '../../bundles/contract/artifact-uploads.ts'
 import { type ArtifactStore, type PackedFile, packFiles, readBundle } from '../../bundles/index.ts'
+import type { Manifest } from '../../service/index.ts'
 import type { PulledImage } from '../contract/updates.ts'
 
 export interface ReplaceNeeds {
@@ -30,21 +31,39 @@ export function replaceImages(
 }
 
 /** Stores a duplicate of a bundle with the same files. @returns the duplicate's digest */
-export async function repackBundle(
+export function repackBundle(
   needs: ReplaceNeeds,
   bundle: string,
   change: (metadata: Metadata) => Metadata,
   signal: AbortSignal,
+): Promise<string> {
+  return storeBundle(needs, signal, async (directory) => {
+    const { metadata, files } = await unpack(needs, bundle, directory, signal)
+    return { metadata: change(metadata), files }
+  })
+}
+
+/** Stores the bundle of a program that is installed on the nodes, and so has no files. @returns its digest */
+export function packManifest(needs: ReplaceNeeds, manifest: Manifest, signal: AbortSignal): Promise<string> {
+  const metadata = { service: manifest.name ?? '', version: manifest.version ?? '', kind: 'exec', manifest } as const
+  return storeBundle(needs, signal, async () => ({ metadata, files: [] }))
+}
+
+/** @param contentOf gets an empty directory for the files */
+async function storeBundle(
+  needs: ReplaceNeeds,
+  signal: AbortSignal,
+  contentOf: (directory: string) => Promise<{ metadata: Metadata; files: PackedFile[] }>,
 ): Promise<string> {
   const { uploads } = needs
   await mkdir(needs.directory, { recursive: true, mode: 0o700 })
   const directory = await mkdtemp(join(needs.directory, 'bundle-'))
 
   try {
-    const { metadata, files } = await unpack(needs, bundle, directory, signal)
+    const { metadata, files } = await contentOf(directory)
     const output = join(directory, 'output')
     const segmenting = metadata.isSource && {}
-    const { digest, sizeBytes } = await packFiles(files, change(metadata), output, signal, segmenting)
+    const { digest, sizeBytes } = await packFiles(files, metadata, output, signal, segmenting)
 
     const { artifact, offset } = await uploads.begin({ digest, sizeBytes })
     if (artifact) return digest

@@ -46,6 +46,8 @@ export type ReleaseCommandCheck = (generation: number) => Promise<ReleaseCommand
 export interface RolloutHooks {
   /** Completes a request with what the earlier steps have produced. */
   requestOf(operation: StoredOperation, request: DeployRequest): DeployRequest
+  /** Runs before every rollout, and may wait for what the service needs from the cluster. */
+  beforeRollout(request: DeployRequest, context: StepContext<'deploy'>): Promise<void>
   /** Runs before a rollout that may have a release command. @returns notes for the step */
   beforeReleaseCommand(project: string, context: StepContext<'deploy'>): Promise<string[]>
   /** Runs just before such a rollout. */
@@ -203,6 +205,8 @@ async function deploy(
   const { holds, rollouts } = needs
   const { service, replaces, request } = step
   const { scope, subject } = context.operation()
+  if (request) await rollouts.beforeRollout(request, context)
+
   const needsRestorePoint = scope === 'project' && request && mayRunReleaseCommand(needs, service, request)
   const notes = needsRestorePoint ? await rollouts.beforeReleaseCommand(subject, context) : []
   const options = { mayHaveBegun: step.generation !== undefined, signal: context.signal }

@@ -19,7 +19,9 @@ import type { Revision } from './project-store.ts'
 import { withUndoRow } from '../../contract/undo-verdict.ts'
 import { type ChangeDetails, effectsOfChange } from '../undo/change-effects.ts'
 
-type PartialChangeNeeds = ProjectStateNeeds & RevisionNeeds & Pick<ProjectNeeds, 'artifacts' | 'orchestrator'>
+type PartialChangeNeeds = ProjectStateNeeds &
+  RevisionNeeds &
+  Pick<ProjectNeeds, 'artifacts' | 'orchestrator' | 'scopes'>
 
 /**
  * Turns a command that names one service, secret, host or backup into the next state of its project, so that it is
@@ -49,7 +51,7 @@ export class PartialChanges {
   }
 
   holdsTasks(service: string): boolean {
-    return this.#needs.records.all().some(({ scope }) => scope?.tasks === service)
+    return this.#needs.scopes.places.holdsTasks(service)
   }
 
   compareHost(project: string, host: string, service: string | undefined): ComparisonRow[] {

@@ -1,4 +1,4 @@
-import { parseUse } from '../../../base/services/uses.ts'
+import { parseUse, usesMethods } from '../../../base/services/uses.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import type { ChangeEffect } from '../../contract/undo-verdict.ts'
 import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
@@ -84,7 +84,7 @@ export async function planProject(needs: ProjectNeeds, request: ProjectRequest):
 
   const plan: ProjectPlan = {
     project,
-    services: previews,
+    services: withTaskNotes(needs, listed, scoped.notes),
     unlisted: keepsFile(request) ? [] : unlisted,
     warnings: [
       ...parts.flatMap((part) => part.warnings ?? []),
@@ -216,6 +216,17 @@ async function orderServices(
 function withRemarks(preview: DeployPlan, { notes, warnings }: Record<'notes' | 'warnings', string[]>): DeployPlan {
   if (notes.length + warnings.length === 0 || !needsRollout(preview)) return preview
   return { ...preview, notes: [...(preview.notes ?? []), ...notes], warnings: [...preview.warnings, ...warnings] }
+}
+
+/** Adds the notes to the first changed service that can queue tasks. */
+function withTaskNotes(
+  { scopes }: ProjectNeeds,
+  { previews, deployments }: ListedServices,
+  notes: string[],
+): DeployPlan[] {
+  const callers = deployments.filter((each) => scopes.hasOwnCode(each) || usesMethods(each))
+  const first = previews.find((each) => needsRollout(each) && callers.some(({ service }) => service === each.service))
+  return previews.map((each) => (each === first ? withRemarks(each, { notes, warnings: [] }) : each))
 }
 
 /** Returns the current state, including the services that have no project yet and that this change takes over. */

@@ -12,7 +12,7 @@ import type {
   ServiceDefinitions,
 } from '../../contract/project.ts'
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
-import type { StoredAccess, StoredEventMethods, StoredScope } from '../scopes/stored-scope.ts'
+import type { StoredAccess, StoredEventMethods, StoredScope, StoredTaskPlaces } from '../scopes/stored-scope.ts'
 import { ReleaseCommandLog } from '../release-command-log.ts'
 import type { TrialFailure } from '../../contract/trial.ts'
 import type { StoredAnswers } from '../../../builds/contract/probe.ts'
@@ -54,6 +54,7 @@ export interface ProjectRecord extends Pick<ProjectStatus, 'name' | 'hosts' | 'f
   removedSecrets?: Readonly<Record<string, number>>
   scope?: StoredScope
   access?: StoredAccess
+  taskPlaces?: StoredTaskPlaces
   /** By service. */
   eventMethods?: Readonly<Record<string, StoredEventMethods>>
   deploy?: StoredDeploy | undefined

@@ -39,8 +39,9 @@ export function rollbackRequest(needs: ProjectNeeds, choice: RollbackChoice): Pr
   })
 
   // Tasks follow the file, not a revision, so the databases that have held them stay.
-  for (const { service } of needs.scopes.taskDatabasesOf(project)) {
-    const current = state.deployment(service)
+  const { places } = needs.scopes
+  for (const { service, isShared } of places.planOf(project).taskDatabases ?? []) {
+    const current = !isShared && places.holdsTasks(service) ? state.deployment(service) : undefined
     if (current && !deployments.some((each) => each.service === service)) deployments.push(current)
   }
 

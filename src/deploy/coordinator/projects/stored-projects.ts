@@ -328,7 +328,9 @@ export class StoredProjects implements Projects {
 
   #statusOf(project: string): ProjectStatus {
     const { records, state, operations } = this.#needs
-    const { hosts, file, source, scope } = records.get(project)
+    const { hosts, file, source } = records.get(project)
+    const { places } = this.#needs.scopes
+    const tasks = places.choiceOf(project)
     const plans = plansOf(project, state.plans())
     const mounted = plans.flatMap((plan) => Object.values(deploymentOf(plan).volumes ?? {}))
     const revision = revisionOf(this.#needs, project)
@@ -358,7 +360,7 @@ export class StoredProjects implements Projects {
       services: plans.map(({ service }) => service),
       volumes: [...new Set(mounted.map(({ name }) => name))].sort(),
       source: revision ? revision.source : source,
-      ...(scope?.tasks !== undefined && { tasks: scope.tasks }),
+      ...(tasks !== undefined && places.holdsTasks(tasks) && { tasks }),
       ...(missing.length > 0 && { missingReleases: missing.map(({ service }) => service) }),
       operation: running && operations.get(running.id),
       deploy: deploy && {

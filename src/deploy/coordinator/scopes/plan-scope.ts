@@ -1,6 +1,7 @@
-import { canHoldTasks } from '../../../base/services/databases.ts'
+import { canHoldTasks, SHARED_TASK_DATABASE } from '../../../base/services/databases.ts'
 import { toHex } from '../../../base/binary/bytes.ts'
 import type { Random } from '../../../base/random.ts'
+import { usesMethods } from '../../../base/services/uses.ts'
 import { plural } from '../../../base/text/plural.ts'
 import type { ComparisonRow } from '../../contract/comparison.ts'
 import type { Deployment, DeployPlan } from '../../contract/deployment.ts'
@@ -22,6 +23,8 @@ export interface ScopePlanningNeeds {
   scopes: ProjectScopes
   confinement: Pick<ProjectConfinement, 'hasDeployers' | 'of'>
   tasks?: TaskCounts | undefined
+  /** Says that the cluster is about to create its own database for tasks, if it can and has none. */
+  sharedDatabaseNotes?: () => string[]
 }
 
 /** The services of a project after a change, and those that it removes. */
@@ -35,6 +38,8 @@ export interface PlannedScope {
   recordOf: (current: ProjectRecord) => Partial<ProjectRecord>
   rows: ComparisonRow[]
   warnings: string[]
+  /** For the plan of a service that can queue tasks. */
+  notes: string[]
   refusals: DeployPlan['refusals'][number][]
 }
 
@@ -46,7 +51,7 @@ export async function planScope(
 ): Promise<PlannedScope> {
   const { records, scopes, confinement } = needs
   const { project } = request
-  const planned: PlannedScope = { recordOf: () => ({}), rows: [], warnings: [], refusals: [] }
+  const planned: PlannedScope = { recordOf: () => ({}), rows: [], warnings: [], notes: [], refusals: [] }
   if (keepsFile(request)) return planned
 
   const { scope: before } = records.get(project)
@@ -58,10 +63,11 @@ export async function planScope(
   })
 
   if (scope && !request.rollback) {
-    planned.rows.push(...taskRows(before, scope))
+    planned.rows.push(...taskRows(needs, project, scope))
+    planned.notes.push(...taskNotes(needs, request, scope, change))
     planned.refusals.push(...keyRefusals(request, scope, callable))
     planned.refusals.push(...taskRefusals(scope, change))
-    planned.warnings.push(...keyWarnings(needs, request, scope, callable), ...taskWarnings(scope, callable))
+    planned.warnings.push(...keyWarnings(needs, request, scope, callable), ...taskWarnings(scope, change, callable))
   }
 
   planned.refusals.push(...(await prunedDatabaseRefusals(needs, project, change.pruned)))
@@ -84,6 +90,11 @@ function nextScope(needs: ScopePlanningNeeds, request: ProjectRequest, { deploym
   const calls = services.flatMap(({ service, calls: called }) => (called ? [[service, called] as const] : []))
   const former = [...(before?.formerTasks ?? []), ...(before?.tasks === undefined ? [] : [before.tasks])]
   const formerTasks = former.filter((service) => service !== tasks && isKept(service))
+  const isServer = (service: string): boolean =>
+    canHoldTasks(deployments.find((each) => each.service === service)?.database)
+  const listed = services.map(({ service }) => service).filter(isServer)
+  // A Compose file may add services to a project whose databases are in another file.
+  const databases = request.isComplete || listed.length > 0 ? listed : before?.databases?.filter(isKept)
   // The service that had such a key still runs during the deploy that renames it.
   const yieldedKeys = needs.scopes.yieldedKeysOf(project).filter((key) => needs.state.plan(`${project}-${key}`))
   return {
@@ -94,15 +105,41 @@ function nextScope(needs: ScopePlanningNeeds, request: ProjectRequest, { deploym
     ...(calls.length > 0 && { calls: Object.fromEntries(calls) }),
     ...(tasks !== undefined && { tasks }),
     ...(formerTasks.length > 0 && { formerTasks }),
+    ...(databases && { databases }),
   }
 }
 
-function taskRows(before: StoredScope | undefined, { tasks }: StoredScope): ComparisonRow[] {
-  if (before?.tasks === tasks) return []
+/** A project that has never had a task in its database does not notice a change. */
+function taskRows({ scopes: { places } }: ScopePlanningNeeds, project: string, next: StoredScope): ComparisonRow[] {
+  const before = places.choiceOf(project)
+  const after = places.choiceOf(project, next)
+  const isNoticed = next.tasks !== undefined || (before !== undefined && places.holdsTasks(before))
+  if (before === after || !isNoticed) return []
 
-  const placeOf = (database: string | undefined): string => (database ? `in ${database}` : "on each node's disk")
-  const row = { kind: 'setting', subject: 'Tasks', current: placeOf(before?.tasks), after: placeOf(tasks) } as const
-  return [tasks === undefined ? { ...row, takesBack: 'Tasks are lost with the machine that holds them' } : row]
+  const isShared = places.databaseOf(undefined)?.isShared
+  const elsewhere = isShared ? `in ${SHARED_TASK_DATABASE}` : "on each node's disk"
+  const placeOf = (database: string | undefined): string => (database ? `in ${database}` : elsewhere)
+  const row = { kind: 'setting', subject: 'Tasks', current: placeOf(before), after: placeOf(after) } as const
+  if (after !== undefined) return [row]
+
+  const lost = isShared ? 'can no longer join a transaction' : 'are lost with the machine that holds them'
+  return [{ ...row, takesBack: `Tasks ${lost}` }]
+}
+
+/** Names the database that is guessed among several, and announces that of the cluster. */
+function taskNotes(
+  { scopes: { places }, sharedDatabaseNotes }: ScopePlanningNeeds,
+  { project, preview }: ProjectRequest,
+  next: StoredScope,
+  { deployments }: ScopeChange,
+): string[] {
+  if (preview) return []
+
+  const chosen = places.choiceOf(project, next)
+  const isGuess = next.tasks === undefined && (next.databases?.length ?? 0) > 1
+  const guess = `Guessing that tasks belong in ${chosen}, one of several PostgreSQL services. To choose, set "tasks: KEY" in p2p.yaml`
+  const hasCopies = deployments.find(({ service }) => service === chosen)?.database?.copies !== undefined
+  return [...(isGuess ? [guess] : []), ...((hasCopies ? undefined : sharedDatabaseNotes?.()) ?? [])]
 }
 
 function taskRefusals({ tasks }: StoredScope, change: ScopeChange): DeployPlan['refusals'] {
@@ -122,14 +159,14 @@ async function prunedDatabaseRefusals(
   pruned: readonly string[],
 ): Promise<DeployPlan['refusals']> {
   const refusals = []
-  for (const { service, nodeId } of scopes.taskDatabasesOf(project)) {
+  for (const { service, nodeId } of scopes.places.planOf(project).taskDatabases ?? []) {
     if (!tasks || !pruned.includes(service)) continue
 
     const count = nodeId === undefined ? undefined : await tasks.countIn(nodeId, service)
-    if (count === 0) continue
+    if (count === 0 || (count === undefined && !scopes.places.holdsTasks(service))) continue
 
     const held = count === undefined ? 'may hold tasks, and does not respond' : `holds ${plural(count, 'task')}`
-    const fix = `First deploy it without "tasks" naming it, so that they move. To remove it anyway, run: p2p remove ${service}`
+    const fix = `First deploy without --prune, so that they move. To remove it anyway, run: p2p remove ${service}`
     refusals.push({ code: 'P2P_DEPLOY_REFUSED', message: `${service} ${held}. ${fix}` })
   }
   return refusals
@@ -169,7 +206,7 @@ function keyWarnings(
   })
 }
 
-function taskWarnings({ tasks }: StoredScope, callable: readonly string[]): string[] {
-  const isUnused = tasks !== undefined && callable.length === 0
-  return isUnused ? ['"tasks" has no effect until the project has a TypeScript service'] : []
+function taskWarnings({ tasks }: StoredScope, { deployments }: ScopeChange, callable: readonly string[]): string[] {
+  const isUnused = tasks !== undefined && callable.length === 0 && !deployments.some(usesMethods)
+  return isUnused ? ['"tasks" has no effect until the project has a TypeScript or Python service'] : []
 }

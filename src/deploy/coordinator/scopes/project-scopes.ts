@@ -1,4 +1,3 @@
-import { canHoldTasks } from '../../../base/services/databases.ts'
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { Membership } from '../../../base/cluster/member.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
@@ -10,22 +9,25 @@ import {
   type ProjectScope,
   reachesAll,
   type ServiceScope,
-  type TaskDatabase,
+  type TaskPlan,
 } from '../../../base/services/scope.ts'
 import { isBuiltInService, runsProgram } from '../../../base/services/service-name.ts'
 import { usesMethods } from '../../../base/services/uses.ts'
 import { isWholeSite } from '../../../service/index.ts'
 import type { Deployment } from '../../contract/deployment.ts'
-import { type Assignment, deploymentsIn, type NodePlan } from '../../model.ts'
-import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
+import { type Assignment, deploymentsIn, type PlannedMessaging, type PlanReport } from '../../model.ts'
+import { deploymentOf } from '../../plan/index.ts'
 import { isPreview } from '../../plan/plan-node.ts'
 import type { DesiredState } from '../desired-state.ts'
 import { hasEnded, stepsOf, type StoredOperation } from '../operations/operation.ts'
 import type { OrchestratorArtifacts } from '../orchestrator-artifacts.ts'
 import { unorderedPlansOf } from '../projects/project-services.ts'
 import type { ProjectStore } from '../projects/project-store.ts'
+import type { ClusterMessagingStore } from './cluster-messaging.ts'
 import type { ProjectConfinement } from './confinement.ts'
 import { usualKeyOf } from './project-names.ts'
+import type { StoredEventMethods } from './stored-scope.ts'
+import type { TaskPlaces } from './task-places.ts'
 
 export interface ProjectScopesNeeds {
   state: DesiredState
@@ -33,51 +35,77 @@ export interface ProjectScopesNeeds {
   artifacts: Pick<OrchestratorArtifacts, 'get'>
   membership: Pick<Membership, 'members'>
   confinement: Pick<ProjectConfinement, 'of' | 'isMigrated'>
+  messaging: Pick<ClusterMessagingStore, 'get'>
+  places: TaskPlaces
   runningOperations(): readonly StoredOperation[]
+  /** Returns the latest report of each online node. */
+  reports(): ReadonlyMap<NodeId, PlanReport>
+  /** Whether a node was revoked or removed, so that it will not return. */
+  isRevoked?: ((nodeId: NodeId) => boolean) | undefined
 }
 
 /** A service with methods that events invoke. */
 interface Subscriber {
   service: string
-  scope: ServiceScope
+  scope: ServiceScope | undefined
   methods: readonly EventMethod[]
 }
 
 /** Derives the scopes of projects from the cluster's state. */
 export class ProjectScopes {
+  readonly places: TaskPlaces
   readonly #needs: ProjectScopesNeeds
 
   constructor(needs: ProjectScopesNeeds) {
+    this.places = needs.places
     this.#needs = needs
   }
 
   /** Returns a function that computes the scopes in a node's plan. Grants go only to a project's own nodes, so that few plans change with one. */
-  forPlans(): (nodeId: NodeId, assignments: readonly Assignment[]) => Pick<NodePlan, 'scopes' | 'otherScopes'> {
+  forPlans(): (nodeId: NodeId, assignments: readonly Assignment[]) => PlannedMessaging {
+    const { records, places } = this.#needs
     const others = this.#otherScopes()
-    const withTasks = this.#needs.records.all().filter(({ scope }) => scope?.tasks ?? scope?.formerTasks)
-    const holders = withTasks.flatMap(({ name }) => this.taskDatabasesOf(name).map(({ nodeId }) => ({ nodeId, name })))
-    const subscribers = withTasks.length > 0 ? this.#subscribers() : []
+    const subscribers = this.#subscribers()
+    const outside = this.#outsidePlan(subscribers)
+
+    const taskPlans = new Map(records.all().map(({ name }) => [name, places.planOf(name)]))
+    const holders = [...taskPlans].flatMap(([name, { taskDatabases = [], taskNodes = [] }]) =>
+      [...taskDatabases, ...taskNodes].map(({ nodeId }) => ({ nodeId, name })),
+    )
+    const heldByNode = Map.groupBy(holders, ({ nodeId }) => nodeId)
 
     const known = new Map<string, ProjectScope>()
     const scopeOf = (project: string): ProjectScope => {
-      const scope = known.get(project) ?? this.#scopeOf(project, subscribers, others)
+      const scope = known.get(project) ?? this.#scopeOf(project, taskPlans.get(project) ?? {}, subscribers, others)
       known.set(project, scope)
       return scope
     }
+    // A node of 3.20 expects methods for events only together with a database.
+    const earlierScopeOf = (project: string): ProjectScope => {
+      const tasks = places.namedPlanOf(project)
+      return this.#scopeOf(project, tasks, tasks.taskDatabases ? subscribers : [], others)
+    }
 
     return (nodeId, assignments) => {
+      const isUpgraded = places.isUpgraded(nodeId)
       const callers = assignments.flatMap(deploymentsIn).filter((each) => this.makesCalls(each) || usesMethods(each))
       const running = callers.flatMap(({ project }) => project ?? [])
-      const held = holders.flatMap((holder) => (holder.nodeId === nodeId ? holder.name : []))
-      const scopes = [...new Set([...running, ...held])].sort().map(scopeOf)
+      const held = heldByNode.get(nodeId)?.map(({ name }) => name) ?? []
+      const scopes = [...new Set([...running, ...held])].sort().map(isUpgraded ? scopeOf : earlierScopeOf)
       const needsOthers = others.length > 0 && scopes.some((scope) => !scope.isConfined && !reachesAll(scope))
-      return { ...(scopes.length > 0 && { scopes }), ...(needsOthers && { otherScopes: others }) }
+      return {
+        ...(scopes.length > 0 && { scopes }),
+        ...(needsOthers && { otherScopes: others }),
+        ...(isUpgraded && outside && { tasks: outside }),
+      }
     }
   }
 
-  /** Returns a project's scope without the methods that its events invoke, if it has or has had a database for its tasks. */
-  withTasks(project: string): ProjectScope | undefined {
-    return this.taskDatabasesOf(project).length > 0 ? this.#scopeOf(project, [], []) : undefined
+  /** Returns where a project's tasks belong, and what identifies them. @param project undefined for the services outside projects */
+  taskOwnerOf(project: string | undefined): TaskPlan & { id: string } {
+    const { records, places } = this.#needs
+    const { id = '' } = (project === undefined ? undefined : records.get(project).scope) ?? {}
+    return { ...places.planOf(project), id }
   }
 
   /** Whether a deployment is a TypeScript service. One whose bundle this coordinator lacks may be. */
@@ -92,10 +120,16 @@ export class ProjectScopes {
   }
 
   /** A service whose bundle is missing counts as a caller, unless `needsBundle` is set. */
-  hasCallers(project: string, { needsBundle = false } = {}): boolean {
+  hasCallers(project: string | undefined, { needsBundle = false } = {}): boolean {
     const counts = ({ artifact }: Deployment): boolean =>
       !needsBundle || this.#needs.artifacts.get(artifact) !== undefined
     return this.#deploymentsOf(project).some((each) => (counts(each) && this.hasOwnCode(each)) || usesMethods(each))
+  }
+
+  /** Whether a project is known to have a service that can queue tasks. @param project undefined for the services outside projects */
+  canQueueTasks(project: string | undefined): boolean {
+    if (this.hasCallers(project, { needsBundle: true })) return true
+    return project === undefined && [...this.#needs.reports().values()].some(({ folders }) => folders !== undefined)
   }
 
   isStopped(service: string): boolean {
@@ -133,30 +167,15 @@ export class ProjectScopes {
     return { service, scope: project === undefined ? undefined : this.ruleScopeOf(project) }
   }
 
-  /** A database gets tasks once it has run, so that a deploy which adds it, or fails to, holds none up. */
-  taskDatabasesOf(project: string): TaskDatabase[] {
-    const { state, records } = this.#needs
-    const { tasks, formerTasks = [] } = records.get(project).scope ?? {}
-    const usable = (service: string | undefined): TaskDatabase[] => {
-      const plan = state.plan(service ?? '')
-      if (!plan || !hasRun(plan)) return []
-
-      const { project: owner, database } = deploymentOf(plan)
-      return owner === project && canHoldTasks(database) ? [{ service: plan.service, nodeId: primaryOf(plan) }] : []
-    }
-
-    const former = formerTasks.flatMap(usable).map((each): TaskDatabase => ({ ...each, isFormer: true }))
-    return [...usable(tasks), ...former]
-  }
-
-  /** Returns the databases that a running project's file names for its tasks, but that someone has removed. */
+  /** Returns the databases that hold the tasks of a running project, but that someone has removed. */
   removedTaskDatabases(): { project: string; service: string }[] {
-    const { state, records } = this.#needs
-    return records.all().flatMap(({ name: project, scope: { tasks: service } = {} }) => {
+    const { state, records, places } = this.#needs
+    return records.all().flatMap(({ name: project }) => {
+      const service = places.choiceOf(project)
       if (service === undefined || state.plan(service) || state.formerProjectOf(service) !== project) return []
 
       const isChanging = this.#needs.runningOperations().some(({ subject }) => subject === project)
-      return !isChanging && this.hasCallers(project) ? { project, service } : []
+      return !isChanging && places.holdsTasks(service) && this.hasCallers(project) ? { project, service } : []
     })
   }
 
@@ -185,7 +204,13 @@ export class ProjectScopes {
     return yieldedKeys.filter((key) => this.isClusterName(key, { project, ...(production && { production }) }))
   }
 
-  #scopeOf(project: string, subscribers: readonly Subscriber[], others: readonly OtherScope[]): ProjectScope {
+  /** @param subscribers empty to leave out the methods that its events invoke */
+  #scopeOf(
+    project: string,
+    tasks: TaskPlan,
+    subscribers: readonly Subscriber[],
+    others: readonly OtherScope[],
+  ): ProjectScope {
     const { state, records } = this.#needs
     const { scope: stored, knownServices, access: { methods: methodGrants = [] } = {} } = records.get(project)
     const rule = this.ruleScopeOf(project)
@@ -205,8 +230,7 @@ export class ProjectScopes {
     )
     const aliases = this.#aliasesOf(rule, others)
     const neighbours = this.#neighboursOf(rule)
-    const taskDatabases = this.taskDatabasesOf(project)
-    const eventMethods = taskDatabases.length > 0 ? invokedMethods(rule, callable, subscribers) : []
+    const eventMethods = invokedMethods(rule, callable, subscribers)
     return {
       ...rule,
       id: stored?.id ?? '',
@@ -217,7 +241,7 @@ export class ProjectScopes {
       ...(methodGrants.length > 0 && { methodGrants }),
       ...(neighbours.length > 0 && { neighbours: Object.fromEntries(neighbours) }),
       ...(callable.length > 1 && changing.length > 0 && { changing }),
-      ...(taskDatabases.length > 0 && { taskDatabases }),
+      ...tasks,
       ...(eventMethods.length > 0 && { eventMethods }),
     }
   }
@@ -290,29 +314,50 @@ export class ProjectScopes {
   }
 
   #subscribers(): Subscriber[] {
-    return this.#needs.records.all().flatMap(({ name: project, eventMethods }) => {
-      if (!eventMethods) return []
+    const { state, records, messaging, isRevoked } = this.#needs
+    const deployed = (project: string | undefined, stored?: Record<string, StoredEventMethods>): Subscriber[] => {
+      if (!stored) return []
 
-      const scope = this.ruleScopeOf(project)
+      const scope = project === undefined ? undefined : this.ruleScopeOf(project)
       return this.#deploymentsOf(project).flatMap(({ service }) => {
-        const { methods = [] } = ownValue(eventMethods, service) ?? {}
+        const { methods = [] } = ownValue(stored, service) ?? {}
         return methods.length > 0 ? { service, scope, methods } : []
       })
+    }
+
+    const { eventMethods, folderEventMethods = {} } = messaging.get()
+    const inFolders = Object.entries(folderEventMethods)
+      .flatMap(([nodeId, services]) => (isRevoked?.(nodeId) ? [] : Object.entries(services)))
+      .filter(([service]) => !state.plan(service))
+    const folders = [...Map.groupBy(inFolders, ([service]) => service)].map(([service, copies]): Subscriber => {
+      const all = copies.flatMap(([, { methods }]) => methods)
+      const unique = new Map(all.map((each) => [`${each.method} ${each.pattern}`, each]))
+      return { service, scope: undefined, methods: [...unique.values()] }
     })
+
+    const inProjects = records.all().flatMap((record) => deployed(record.name, record.eventMethods))
+    return [...inProjects, ...deployed(undefined, eventMethods), ...folders]
   }
 
-  #deploymentsOf(project: string): Deployment[] {
+  /** Every node gets it, because a folder can appear in any node's services directory. */
+  #outsidePlan(subscribers: readonly Subscriber[]): TaskPlan | undefined {
+    const { places } = this.#needs
+    if (!places.storedOf(undefined) && !this.canQueueTasks(undefined)) return undefined
+
+    const eventMethods = subscribers.flatMap((subscriber): readonly EventMethod[] => {
+      const mayPublish = (service: string): boolean => mayHear({ service, scope: undefined }, subscriber)
+      // No grant has an empty name, so that stands for any service.
+      if (mayPublish('')) return subscriber.methods
+
+      const publishers = subscriber.scope?.grants?.filter(mayPublish) ?? []
+      return publishers.length === 0 ? [] : subscriber.methods.map((each) => ({ ...each, publishers }))
+    })
+    return { ...places.planOf(undefined), ...(eventMethods.length > 0 && { eventMethods }) }
+  }
+
+  #deploymentsOf(project: string | undefined): Deployment[] {
     return unorderedPlansOf(project, this.#needs.state.plans()).map((plan) => deploymentOf(plan))
   }
-}
-
-function hasRun({ data, rollout }: ServicePlan): boolean {
-  return data !== undefined && (rollout.from !== undefined || rollout.state === 'succeeded')
-}
-
-/** A database that is stopped stays with the node of its data, which then says that its tasks are unavailable. */
-function primaryOf({ replication, nodes, data }: ServicePlan): NodeId | undefined {
-  return replication?.primary.nodeId ?? nodes[0]?.nodeId ?? data?.[0]?.nodeId
 }
 
 function invokedMethods(

@@ -1,3 +1,4 @@
+import type { NodeId } from '../../../base/cluster/identity.ts'
 import type { EventMethod } from '../../../base/services/scope.ts'
 
 /** What a project's latest file says about its scope. A rollback keeps it. */
@@ -12,10 +13,24 @@ export interface StoredScope {
   yieldedKeys?: readonly string[] | undefined
   /** What the source of each service calls. See `WANTED_SERVICE.calls`. */
   calls?: Readonly<Record<string, readonly string[]>> | undefined
-  /** The database that holds its tasks. */
+  /** The database that the key `tasks` names. */
   tasks?: string | undefined
-  /** Those that held them before. A restore can bring their tasks back. */
+  /** Those that it has named before. A restore can bring their tasks back. */
   formerTasks?: readonly string[] | undefined
+  /** The PostgreSQL services that the file lists, in its order. Absent if it was last deployed with 3.20. */
+  databases?: readonly string[] | undefined
+}
+
+/** Where the plans have sent the tasks of a project, or those of the services outside projects. */
+export interface StoredTaskPlaces {
+  /** The project's database that was last chosen for them. */
+  ownDatabase?: string | undefined
+  /** The databases that may hold some. */
+  databases: readonly string[]
+  /** The nodes that may hold some with an `id` or a `key`. */
+  nodes: readonly NodeId[]
+  /** The project's databases in which a node has counted tasks at some time. */
+  usedDatabases?: readonly string[] | undefined
 }
 
 export interface StoredAccess {
@@ -31,6 +46,7 @@ export interface StoredAccess {
 
 /** The methods with `on` that a service's instances have reported. They still count while no instance runs. */
 export interface StoredEventMethods {
+  /** For a service in a node's services directory, the start time of its oldest instance. */
   processGeneration: number
   methods: readonly EventMethod[]
 }

@@ -83,6 +83,7 @@ export function machineOf(
     /** As `updates_state` in setup.sh prints it. Undefined with `--without security-updates`. */
     securityUpdates: facts.get('security_updates'),
     hasEtcd: facts.has('etcd'),
+    hasPostgres: facts.has('postgres'),
     /** Whether the node needs the launcher of its AppArmor profile, and has none. */
     lacksLauncher: facts.has('lacks_launcher'),
     /** Whether the unit that closes programs' ports is not running. */

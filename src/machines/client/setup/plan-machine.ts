@@ -1,4 +1,5 @@
 import { gt, valid } from 'semver'
+import { DATABASE_COPIES } from '../../../base/services/databases.ts'
 import { VERSION } from '../../../base/version.ts'
 import { outdatedSettings, UNIT_REVISION } from '../system-service/systemd-unit.ts'
 import type { SetupClusterState } from './cluster.ts'
@@ -64,6 +65,8 @@ export function planMachine(
   const packages = [...machine.missingPackages]
   const needsEtcd = layout.promoted.length > 0 && (isCoordinator || becomesCoordinator)
   if (needsEtcd && lacksEtcd(machine)) packages.push('etcd-server')
+  if (needsPostgres(machine, layout, request) && (isCoordinator || becomesCoordinator || succession?.seat))
+    packages.push('postgresql')
   const installsProgram = needsProgram(machine, layout)
   const addsDocker = needsDockerAccess(machine, packages, request)
 
@@ -110,6 +113,12 @@ function willBeCoordinator(nodeId: string, succession: Succession | undefined, l
 
 function lacksEtcd({ hasEtcd, settings }: Machine): boolean {
   return !hasEtcd && !settings?.['etcd_path'] && !settings?.['etcd_endpoints']
+}
+
+/** With three coordinators, the cluster keeps tasks in a PostgreSQL of its own, which runs as the installed server. */
+function needsPostgres(machine: Machine, { coordinators, promoted }: ClusterLayout, request: SetupRequest): boolean {
+  const seats = new Set([...coordinators.map(({ node_id: id }) => id), ...promoted])
+  return seats.size >= DATABASE_COPIES && !machine.hasPostgres && !request.without.includes('postgresql')
 }
 
 /** Whether to install this release of P2P Core. */

@@ -6,6 +6,7 @@ export const PROGRAMS = [
   'git',
   'compilers',
   'nftables',
+  'postgresql',
   'ufw',
   'security-updates',
 ] as const

@@ -95,7 +95,8 @@ function restartChanges({ machine, restarts, packages, changedKeys }: MachinePla
   const changes: string[] = []
   if (packages.includes('docker.io') || packages.includes('bubblewrap'))
     changes.push('restart the node, with its programs and containers, once it has Docker or bubblewrap')
-  if (machine.running.needsReload || changedKeys.length > 0) changes.push('reload the node')
+  if (machine.running.needsReload || changedKeys.length > 0 || packages.includes('postgresql'))
+    changes.push('reload the node')
   return changes
 }
 

@@ -18,6 +18,8 @@ const KEYS_SHOWN_MAX = 12
 export interface PlannedScopes {
   scopes: readonly ProjectScope[]
   others: readonly OtherScope[]
+  /** Those of the services outside projects. */
+  tasks?: TaskPlan | undefined
   services: readonly { service: string; project?: string | undefined }[]
 }
 
@@ -28,9 +30,11 @@ export class ServiceScopes {
   #projects: ReadonlyMap<string, ProjectScope> = new Map()
   #byService = new Map<string, ProjectScope>()
   #others: ReadonlyMap<string, OtherScope> = new Map()
+  #outside: TaskPlan = {}
 
   /** @param isRunning whether a service is still on this node. One that has left the plan keeps its scope until it has stopped */
-  apply({ scopes, others, services }: PlannedScopes, isRunning: (service: string) => boolean): void {
+  apply({ scopes, others, tasks = {}, services }: PlannedScopes, isRunning: (service: string) => boolean): void {
+    this.#outside = tasks
     this.#projects = new Map(scopes.map((scope) => [scope.project, scope]))
     this.#others = new Map(others.flatMap((other) => other.services.map((service) => [service, other])))
     this.#byService = new Map([...this.#byService].filter(([service]) => isRunning(service)))
@@ -60,9 +64,9 @@ export class ServiceScopes {
     return this.of(service) ?? this.#projects.values().find(({ services }) => services.includes(service))
   }
 
-  /** Returns where the tasks of one of this node's services are stored. */
+  /** Returns where the tasks of one of this node's services are stored. Any other name gets the plan of the services outside projects. */
   tasksOf(service: string): TaskPlan {
-    return this.of(service) ?? {}
+    return this.of(service) ?? this.#outside
   }
 
   projects(): ReadonlyMap<string, ProjectScope> {

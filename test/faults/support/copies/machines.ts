@@ -32,15 +32,22 @@ export type Repair = () => unknown
 /**
  * @param options.hasSmallDisks whether the disks can be filled. Those are in memory, so a benchmark must not use them
  * @param options.losesUnsynced whether a power cut discards what has not been synced. Such disks cannot be filled
+ * @param options.prepareHome runs before the nodes start. They all have its `dist/services`
  */
 export async function startMachines(
   cleanup: Cleanup,
   images: readonly Pick<Image, 'folders' | 'env'>[],
-  { hasEngines = true, hasSmallDisks = true, losesUnsynced = false } = {},
+  {
+    hasEngines = true,
+    hasSmallDisks = true,
+    losesUnsynced = false,
+    prepareHome = (_directory: string): void => {},
+  } = {},
 ) {
   const engine = await startEngine('docker')
   images.forEach(installServer)
   const home = makeHome(cleanup)
+  prepareHome(home.directory)
   const [laptop, ...hosts] = makeMachines(cleanup, NODES.length + 1) as [TestMachine, ...TestMachine[]]
   const hostOf = (nodeId: string) => hosts[NODES.indexOf(nodeId)] as TestMachine
   const realDisks = new Map(losesUnsynced ? NODES.map((id) => [id, new PowerCutDisk(cleanup)]) : [])

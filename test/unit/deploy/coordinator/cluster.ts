@@ -19,6 +19,7 @@ import { systemFiles } from '../../../../src/platform/index.ts'
 import type { WrittenData } from '../../../../src/runtime/contract/written-data.ts'
 import type { Caller, Manifest, ServiceContract } from '../../../../src/service/index.ts'
 import { createRecovery, type Vault } from '../../../../src/storage/index.ts'
+import type { TaskHoldings } from '../../../../src/tasks/contract/task-holdings.ts'
 import { isStream } from '../../../../src/rpc/index.ts'
 import { SimulatedClock } from '../../../../src/testing/simulated-clock.ts'
 import { SimulatedHost } from '../../../../src/testing/simulated-host.ts'
@@ -105,6 +106,9 @@ export class Cluster {
   writtenOn: ((nodeId: NodeId) => WrittenData[]) | undefined
   /** Called for each new service runner. */
   onHost: (nodeId: NodeId, host: StubHost) => void = () => {}
+  /** Stands in for the tasks that the nodes report. Set it before the coordinator starts. */
+  holdings: Map<NodeId, TaskHoldings> | undefined
+  readonly revoked = new Set<NodeId>()
   /** Whether workers look for unused data on the real disk. Set it before they start. */
   scansDisks = false
   coordinator: DeployCoordinator | undefined
@@ -145,6 +149,8 @@ export class Cluster {
           this.uploaded.set(`${bundle}-repacked`, { ...uploaded, manifest: change(uploaded.manifest) })
           return `${bundle}-repacked`
         },
+        ...(this.holdings && { holdingsOf: (nodeId) => this.holdings?.get(nodeId) }),
+        isRevoked: (nodeId) => this.revoked.has(nodeId),
         isReserved: (name) => name === 'system',
         configuredUseOf: (name) => this.configuredSecrets.get(name),
         deployers: {

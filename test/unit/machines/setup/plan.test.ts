@@ -82,6 +82,7 @@ function coordinator(name: string, changes: Changes = {}): Machine {
     config: `# mine\n${newConfig(name, undefined, BACKUP)}`,
     operator: '{"cluster":"p2p-1"}',
     etcd: 'yes',
+    postgres: 'yes',
     ...changes,
   })
 }
@@ -111,8 +112,10 @@ test('gives three or more machines three coordinators and three gateways, unless
   assert.deepEqual(roles(machines), ['a coordinator gateway', 'b coordinator gateway', 'c coordinator gateway', 'd'])
   assert.deepEqual(
     plan(machines).machines.map(({ packages }) => packages.join()),
-    ['etcd-server', 'etcd-server', 'etcd-server', ''],
+    ['etcd-server,postgresql', 'etcd-server,postgresql', 'etcd-server,postgresql', ''],
   )
+  for (const request of [{ without: ['postgresql' as const] }, { coordinators: 1 }])
+    assert.ok(plan(machines, undefined, request).machines.every(({ packages }) => !packages.includes('postgresql')))
   assert.deepEqual(roles(machines.slice(0, 2)), ['a coordinator gateway', 'b gateway'])
   assert.deepEqual(roles(machines, undefined, { coordinators: 1 }), [
     'a coordinator gateway',
@@ -415,7 +418,7 @@ test('a successor gets the name, labels and roles of the lost node, before any o
         own?.isCoordinator,
         own?.packages,
       ],
-      ['b', { disk: 'ssd' }, true, true, !isVoter, ['etcd-server']],
+      ['b', { disk: 'ssd' }, true, true, !isVoter, ['etcd-server', 'postgresql']],
     )
   }
 })

@@ -405,6 +405,19 @@ describe('events of a service in its own process', () => {
   }
   const cause = { traceId: '0'.repeat(32), hops: 0 }
 
+  test('reach a method once, even if several of its patterns match', async () => {
+    const { hub, ofProcess } = behindLink()
+    const heard: string[] = []
+    for (const method of ['award', 'mail'])
+      for (const pattern of ['orders.paid', 'orders.*'])
+        ofProcess.subscribe(pattern, () => void heard.push(method), { method })
+    await settle()
+
+    await hub.publish('shop', 'orders.paid', {}, cause)
+    await settle()
+    assert.deepEqual(heard.sort(), ['award', 'mail'])
+  })
+
   test('are received and published over the link', async () => {
     const { hub, ofProcess, changes } = behindLink()
     const heard: [unknown, ServiceEvent][] = []

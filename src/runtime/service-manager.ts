@@ -158,7 +158,9 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
         this.#events.serve(method, params, origin, reply) ?? this.#startLocal(method, params, origin, reply),
     })
     const eventNeeds = { clock, random, log, membership, peers, remote: this.#remote, onChange: () => this.#changed() }
-    this.#events = new EventHub({ ...eventNeeds, scopes, queueEvent, spans }, options.identity.nodeId)
+    const onQueue = (publisher: string, methods: readonly string[]): void =>
+      this.#host.notePublished(publisher, methods)
+    this.#events = new EventHub({ ...eventNeeds, scopes, queueEvent, onQueue, spans }, options.identity.nodeId)
     scopes.onPlan(() => this.#changed())
     this.#expected = new ExpectedServices(clock, () => this.#changed())
     const routerNeeds = { membership, peers, local: this.#dispatch, remote: this.#remote, expected: this.#expected }

@@ -20,6 +20,8 @@ export type {
 } from './definition/descriptor.ts'
 export type { RunClass } from './definition/loaded-service.ts'
 export { methodDetails } from './definition/method-details.ts'
+export { OWN_TASK } from './calls/dispatch/caller-tracker.ts'
+export { namesOf } from './definition/former-names.ts'
 export { undescribedValues } from './definition/method-descriptor.ts'
 export {
   requestedPermissions,

@@ -12,6 +12,7 @@ import { type Caller, contextOfNode } from '../service/index.ts'
 import type { HeldTasks, TaskHoldings } from './contract/task-holdings.ts'
 import type { TaskList } from './contract/task-list.ts'
 import type { TaskDestination, TaskMove } from './contract/task-transfer.ts'
+import { type UnfinishedTasks, unfinishedTasksIn } from './contract/unfinished-tasks.ts'
 
 const OFFLINE_KEY = 'tasks/offline'
 const REVIEW_MS = 1_000
@@ -122,21 +123,21 @@ export class ClusterTasks implements Component {
     )
   }
 
-  /** Asks every online node. @param method `service/method`, or a service @returns how many tasks wait for it, dead-lettered ones included */
-  async countFor(method: string): Promise<number> {
-    const lists = await Promise.all(this.#onlineNodes().map((nodeId) => this.#list(nodeId, method)))
-    return lists.reduce((sum, list) => sum + (list ? list.waiting + list.aside : 0), 0)
+  /** Asks every online node. @param method `service/method`, or a service @returns undefined if its tasks are unknown */
+  async unfinishedFor(method: string): Promise<UnfinishedTasks | undefined> {
+    if (this.lost().some(({ origins }) => totalOf(origins) > 0)) return undefined
+    return unfinishedTasksIn(await Promise.all(this.#onlineNodes().map((nodeId) => this.#list(nodeId, method))))
   }
 
   /** Asks the node that runs the tasks of a database. @returns undefined if their number is unknown */
   async countIn(nodeId: NodeId, database: string): Promise<number | undefined> {
-    const list = await this.#list(nodeId, undefined)
+    const list = await this.#list(nodeId, undefined, 1)
     const { waiting, aside = 0 } = list?.databases?.find(({ service }) => service === database) ?? {}
     return waiting === undefined ? undefined : waiting + aside
   }
 
-  #list(nodeId: NodeId, method: string | undefined): Promise<TaskList | undefined> {
-    const listed = this.#call(nodeId, 'system/list_tasks', { method, limit: 1 }, COUNT_MS_MAX) as Promise<TaskList>
+  #list(nodeId: NodeId, method: string | undefined, limit?: number): Promise<TaskList | undefined> {
+    const listed = this.#call(nodeId, 'system/list_tasks', { method, limit }, COUNT_MS_MAX) as Promise<TaskList>
     return listed.catch(() => undefined)
   }
 

@@ -108,6 +108,8 @@ export interface DeployRequest extends Internal<typeof schemas.DEPLOY_REQUEST> {
   approved?: readonly string[]
   /** The recent calls to it that end with the same change of its project. */
   endingCalls?: readonly { caller: string; method: string }[] | undefined
+  /** The services that get other code in the same change, and finish their rollouts before this one begins. */
+  changedBefore?: readonly string[] | undefined
   /** Takes the place of the variables that its project has stored. */
   projectVariables?: VariableSet
   /** Runs the release command even if nothing has changed. */

@@ -15,7 +15,8 @@ const ASSIGNMENTS_MAX = 2 * CLUSTER_LIMITS.services.max
 /** Maximum number of callers reported for one method. */
 const CALLERS_MAX = 32
 const CALLER_CHARACTERS_MAX = 128
-const METHOD_NAME = /^[A-Za-z][\w-]{0,62}$/
+/** With a service, it names a method that gets the reporting service's events. */
+const METHOD_NAME = /^(?:[A-Za-z][\w-]{0,62}\/)?[A-Za-z][\w-]{0,62}$/
 /** Maximum number of a report's unreadable parts that are listed by name. */
 const UNREADABLE_NAMED_MAX = 8
 

@@ -2,6 +2,7 @@ import type { ControlStore } from '../../base/store/control-store.ts'
 import { type Clock, DAY_MS } from '../../base/time.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { ownValue } from '../../base/json/own-value.ts'
+import { OWN_TASK } from '../../service/index.ts'
 import type { RecordedCall } from './private-calls.ts'
 import type { PlanReport } from '../model.ts'
 import { Records } from './records.ts'
@@ -41,11 +42,23 @@ export class CallerLedger {
 
   /** Lists a method's callers, most recent first, as service names or `person:<name>`. */
   callersOf(service: string, method: string): string[] {
-    const oldest = this.#today() - CALLER_DAYS
-    return Object.entries(ownValue(this.#services.get(service) ?? {}, method) ?? {})
-      .filter(([caller, day]) => day >= oldest && caller !== service)
-      .sort(([, a], [, b]) => b - a)
-      .map(([caller]) => caller)
+    return this.#recent(service, method).filter((caller) => caller !== service && caller !== OWN_TASK)
+  }
+
+  /** Whether a method has recently run a task that its own service queued, or an event. */
+  hasRunOwnTask(service: string, method: string): boolean {
+    return this.#recent(service, method).includes(OWN_TASK)
+  }
+
+  /** Lists the services whose events were recently queued for a method or, without one, for any method of the service. */
+  publishersOf(service: string, method?: string): string[] {
+    const isWanted = (name: string): boolean =>
+      method === undefined ? name.startsWith(`${service}/`) : name === `${service}/${method}`
+    return [...this.#services.byName].flatMap(([publisher, days]) =>
+      Object.keys(days).some((name) => isWanted(name) && this.#recent(publisher, name).includes(publisher))
+        ? publisher
+        : [],
+    )
   }
 
   /** Lists every caller and method pair across all services. */
@@ -70,6 +83,14 @@ export class CallerLedger {
       const after = withCallers(before, callers, this.#today())
       if (after !== before) await this.#services.set(service, after)
     }
+  }
+
+  #recent(service: string, method: string): string[] {
+    const oldest = this.#today() - CALLER_DAYS
+    return Object.entries(ownValue(this.#services.get(service) ?? {}, method) ?? {})
+      .filter(([, day]) => day >= oldest)
+      .sort(([, a], [, b]) => b - a)
+      .map(([caller]) => caller)
   }
 
   #today(): number {

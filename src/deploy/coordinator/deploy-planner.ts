@@ -4,7 +4,7 @@ import type { DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isContainer, type ServicePlan } from '../plan/index.ts'
 import type { RetainedBundles } from './retained-versions.ts'
 import { assumedPlan, type PreparedDeployment } from './prepare-deployment.ts'
-import type { AssumedState, BundleContracts, DeploymentPreview, DeploymentPreviewNeeds } from './deployment-preview.ts'
+import type { AssumedState, DeploymentPreview, DeploymentPreviewNeeds, Gathered } from './deployment-preview.ts'
 import type { ClusterUnusedData } from './cluster-unused-data.ts'
 import type { EngineCheck } from './engine-check.ts'
 import { withEmptyStart, withOnlyBackups } from './volume-checks.ts'
@@ -39,17 +39,13 @@ export class DeployPlanner {
   }
 
   async prepare(request: DeployRequest, assumed?: AssumedState): Promise<PreparedDeployment> {
-    return this.checked(request, await this.#preview.contractsFor(request), assumed)
+    return this.checked(request, await this.#preview.gather(request), assumed)
   }
 
   /** Previews a request, and checks the engines of the nodes that would run its containers. */
-  async checked(
-    request: DeployRequest,
-    contracts: BundleContracts,
-    assumed?: AssumedState,
-  ): Promise<PreparedDeployment> {
+  async checked(request: DeployRequest, gathered: Gathered, assumed?: AssumedState): Promise<PreparedDeployment> {
     const prepared = await this.#needs.reconciler.inTurn(async () =>
-      this.#preview.prepare(request, 'a plan', contracts, assumed),
+      this.#preview.prepare(request, 'a plan', gathered, assumed),
     )
     if (prepared.preview.refusals.length === 0 && (await this.#hasLostLeftData(request.service)))
       prepared.preview = withEmptyStart(

@@ -1,7 +1,6 @@
 import { codeOf, messageOf } from '../../base/errors.ts'
 import { type Membership, NODE_FEATURES } from '../../base/cluster/member.ts'
 import { ownValue } from '../../base/json/own-value.ts'
-import type { Clock } from '../../base/time.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Deployment, DeployPlan, DeployRequest, VariableSet } from '../contract/deployment.ts'
 import { targetOf } from '../contract/operation.ts'
@@ -27,10 +26,12 @@ import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
 import { type EmptyStart, onceOnly, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
 import type { ProjectMembers } from '../../base/services/project-index.ts'
+import { type TaskChange, taskChanges } from '../plan/compatibility/task-changes.ts'
+import { type TaskUse, taskVerdict } from '../plan/compatibility/task-verdict.ts'
+import { countStoredTasks, type WaitingTasksNeeds } from './scopes/waiting-tasks.ts'
 import { isPlacedAlike } from '../plan/placement-cache.ts'
 
-export interface DeploymentPreviewNeeds {
-  clock: Clock
+export interface DeploymentPreviewNeeds extends WaitingTasksNeeds {
   membership: Membership
   state: DesiredState
   reconciler: Reconciler
@@ -55,6 +56,13 @@ export type AssumedState = Pick<PreparationInput, 'plans' | 'secretVersion'>
 
 /** Contracts of bundles, by digest. */
 export type BundleContracts = ReadonlyMap<ArtifactDigest, ContractOfBundle>
+
+/** What a preview needs that takes time to find out. */
+export interface Gathered {
+  contracts: BundleContracts
+  /** The tasks of the methods that the request would break. */
+  storedTasks: TaskUse['stored']
+}
 
 /** Computes the effect of a request on the current cluster, and any reasons to reject it. Has no side effects. */
 export class DeploymentPreview {
@@ -83,8 +91,34 @@ export class DeploymentPreview {
     return new Map([...(current && before ? [[current.artifact, before] as const] : []), [requested, after]])
   }
 
-  /** @param contracts from {@link contractsFor} */
-  prepare(request: DeployRequest, by: string, contracts: BundleContracts, assumed?: AssumedState): PreparedDeployment {
+  /** Returns the changes in a request after which stored tasks may no longer run. */
+  taskChangesOf({ service, artifact }: DeployRequest, contracts: BundleContracts): TaskChange[] {
+    const current = this.#needs.state.deployment(service)?.artifact
+    if (current === undefined || artifact === undefined || artifact === current) return []
+
+    const before = contracts.get(current)?.methods
+    const after = contracts.get(artifact)?.methods
+    return before && after ? taskChanges(before, after) : []
+  }
+
+  /** @param countsTasks false if their number decides nothing, and nobody would read it */
+  async gather(request: DeployRequest, countsTasks = true): Promise<Gathered> {
+    const contracts = await this.contractsFor(request)
+    const changes = countsTasks ? this.taskChangesOf(request, contracts) : []
+    return { contracts, storedTasks: await countStoredTasks(this.#needs, request.service, changes) }
+  }
+
+  /** Says what a rollback of one service to a bundle means for its tasks. */
+  async rollbackTaskNotes(service: string, artifact: ArtifactDigest): Promise<string[]> {
+    const request = { service, artifact }
+    const { contracts, storedTasks } = await this.gather(request)
+    const use = { ...this.#taskUse(request, storedTasks), isRollback: true }
+    return this.taskChangesOf(request, contracts).flatMap((change) => taskVerdict(service, change, use).warning ?? [])
+  }
+
+  /** @param gathered from {@link gather} */
+  prepare(request: DeployRequest, by: string, gathered: Gathered, assumed?: AssumedState): PreparedDeployment {
+    const { contracts, storedTasks } = gathered
     const { clock, state, reconciler, secrets, artifacts, callers, isReserved, features } = this.#needs
     const plan = state.plan(request.service)
     const current = plan && deploymentOf(plan).artifact
@@ -112,6 +146,7 @@ export class DeploymentPreview {
         after: contracts.get(requested ?? ''),
       },
       callersOf: (method) => callers.callersOf(request.service, method).map((caller) => this.#namedByKind(caller)),
+      taskUse: this.#taskUse(request, storedTasks),
       secretVersion: (name) => {
         const login = loginVersion(state, request.service, name)
         if (assumed && login === undefined) return assumed.secretVersion(name)
@@ -140,6 +175,17 @@ export class DeploymentPreview {
     return {
       ...prepared,
       preview: { ...preview, ...notes, warnings: [...preview.warnings, ...lost, ...data, ...urls] },
+    }
+  }
+
+  #taskUse({ service, changedBefore = [], rollback }: DeployRequest, stored: TaskUse['stored']): TaskUse {
+    const { callers } = this.#needs
+    return {
+      stored,
+      changedBefore,
+      isRollback: rollback !== undefined,
+      hasRunOwnTask: (method) => callers.hasRunOwnTask(service, method),
+      publishersOf: (method) => callers.publishersOf(service, method),
     }
   }
 

@@ -15,6 +15,7 @@ import { volumeRefusals } from './volume-checks.ts'
 import type { Remarks } from './deployment-features.ts'
 import type { Compatibility, Findings, PreparationInput, RequestedChange } from './preparation.ts'
 import { changesOnlyVariables } from './requested-deployment.ts'
+import { withoutTaskCount } from '../plan/compatibility/task-verdict.ts'
 import { keepRefusals } from '../plan/kept-paths.ts'
 
 type Refusal = DeployPlan['refusals'][number]
@@ -101,8 +102,9 @@ function breakingChangeRefusals({ breakingChanges }: Compatibility): Refusal[] {
 
 /** A push may lower the version, as a revert does. Where a refusal offers `--force` for a breaking change, an approval takes its place. */
 function refusalsOfPush(refusals: readonly Refusal[], approved: readonly string[]): Refusal[] {
+  const messages = approved.map(withoutTaskCount)
   return refusals
-    .filter(({ code, message }) => code !== 'VERSION_BACKWARDS' && !approved.includes(message))
+    .filter(({ code, message }) => code !== 'VERSION_BACKWARDS' && !messages.includes(withoutTaskCount(message)))
     .map((each) =>
       each.code === 'INCOMPATIBLE' && each.message.endsWith('--force') ? { ...each, approver: 'member' } : each,
     )

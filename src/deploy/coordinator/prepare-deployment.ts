@@ -95,6 +95,7 @@ function runChecks(input: PreparationInput, change: RequestedChange): Findings {
     methods: { before: contracts.before?.methods, after: contracts.after?.methods },
     callersOf: (method) => runningCallers(input, method),
     endingCalls: request.endingCalls,
+    taskUse: input.taskUse,
     force: request.force ?? false,
   })
 

@@ -13,6 +13,8 @@ import type { RollbackRequest } from '../contract/rollback.ts'
 import { rememberedLayout } from '../plan/volume-directories.ts'
 import { requirePreviewLimit } from './limited-deploy.ts'
 import type { PreparedDeployment } from './prepare-deployment.ts'
+import type { StepContext } from './operations/operation.ts'
+import { drainStoredTasks } from './scopes/waiting-tasks.ts'
 import { type AssumedState, DeploymentPreview } from './deployment-preview.ts'
 import { splitNetworkWarnings } from './container-checks.ts'
 import { PlanSizeLimit } from './plan-size-limit.ts'
@@ -107,20 +109,38 @@ export class StoredOrchestrator
     return prepared
   }
 
+  /**
+   * Lets the running version finish the stored tasks that the requested one could not run.
+   * @returns why some are left, or undefined if the deploy may be tried
+   */
+  async drainTasks(
+    request: DeployRequest,
+    context: Pick<StepContext, 'signal' | 'report' | 'waitFor'>,
+  ): Promise<string | undefined> {
+    if (request.force || request.rollback) return undefined
+
+    const changes = this.#preview.taskChangesOf(request, await this.#preview.contractsFor(request))
+    if (changes.length === 0) return undefined
+
+    const left = await context.waitFor(drainStoredTasks(this.#needs, request.service, changes, context))
+    // The deploy itself refuses to strand other tasks, but it cannot tell earlier events from later ones.
+    return changes.some(({ topics }) => topics.length > 0) ? left : undefined
+  }
+
   /** @param operation under which a release command is logged */
   async deploy(request: DeployRequest, by: string, operation: number): Promise<RolloutStatus> {
     // Load the contracts before taking the lock, so that other commands do not wait for the code to load.
-    const contracts = await this.#preview.contractsFor(request)
+    const gathered = await this.#preview.gather(request, !request.force && !request.rollback)
     const { artifacts, state } = this.#needs
     const current = state.deployment(request.service)
     const requested = artifacts.get(request.artifact ?? current?.artifact ?? '')
     if (requested?.isSource)
       throw new DeployError('P2P_DEPLOY_INVALID', 'The bundle is source that has not been built. Deploy its p2p.yaml')
     if (requested?.manifest.kind === 'container' || limitsOf(request.rights))
-      refuse((await this.#planner.checked(request, contracts)).preview)
+      refuse((await this.#planner.checked(request, gathered)).preview)
     if (request.artifact !== undefined && artifacts.get(request.artifact)) await artifacts.replicate?.(request.artifact)
     return this.#serialise(async () => {
-      const { preview, deployment, release } = this.#preview.prepare(request, by, contracts)
+      const { preview, deployment, release } = this.#preview.prepare(request, by, gathered)
       refuse(preview)
       for (const feature of this.#needs.features) await feature.beforeDeploy?.({ request, deployment, preview })
       if (release?.runs && release.reason !== 'repeat') await this.#logReleaseCommand(deployment, operation)
@@ -172,8 +192,14 @@ export class StoredOrchestrator
     return this.#vary(service, by, restarted, { runsJob: true })
   }
 
-  previewRollback(service: string, request: RollbackRequest = {}): Promise<PreparedRollback> {
-    return this.#serialise(() => this.#prepareRollback(service, 'a preview', request))
+  async previewRollback(service: string, request: RollbackRequest = {}): Promise<PreparedRollback> {
+    const prepared = await this.#serialise(() => this.#prepareRollback(service, 'a preview', request))
+    const { preview, outcome } = prepared
+    if (!outcome || preview.refusals.length > 0) return prepared
+
+    const { artifact } = 'cancelled' in outcome ? deploymentOf(outcome.cancelled) : outcome.deployment
+    const notes = await this.#preview.rollbackTaskNotes(service, artifact)
+    return { ...prepared, preview: { ...preview, notes: [...preview.notes, ...notes] } }
   }
 
   rollback(service: string, by: string, request: RollbackRequest = {}): Promise<RolloutStatus> {

@@ -1,10 +1,13 @@
 import type { JsonSchema, MethodDescriptor } from '../../service/index.ts'
 import { isSameJson } from './compatibility/accepts.ts'
-import { incompatibilities } from './compatibility/incompatibilities.ts'
+import { incompatibilities, methodNamed } from './compatibility/incompatibilities.ts'
+import { type TaskChange, taskChanges } from './compatibility/task-changes.ts'
 
 /*
  * Orders the rollouts of services that call each other, so that no call meets an instance that lacks what it needs. A service that gains a
  * method or a parameter goes before its callers, and one that loses some goes after them.
+ *
+ * Events are stored, so a subscriber that needs more goes after its publishers, and one that needs less goes before them.
  */
 
 /** A TypeScript service that gets other code. Its methods are undefined if they cannot be determined. */
@@ -20,6 +23,8 @@ export interface CallOrderInput {
   callers: readonly string[]
   /** Whether calls were seen, or the caller's source names the service or, if given, its method. */
   isKnownToCall(caller: string, service: string, method?: string): boolean
+  /** Returns the services whose events were seen to reach a method or, without one, any method of the service. */
+  publishersOf(service: string, method?: string): readonly string[]
   /** Returns the services that must change before one for other reasons. */
   predecessorsOf(service: string): readonly string[]
   isRollback: boolean
@@ -31,6 +36,8 @@ export interface Precedence {
   second: string
   /** The one that is called. */
   callee: string
+  /** Set if `first` may publish events of which `second` will need a new form. */
+  isForEvents?: true
 }
 
 export interface CallOrder {
@@ -40,12 +47,24 @@ export interface CallOrder {
 }
 
 interface Candidate extends Precedence {
-  /** 0 if the schemas and the calls both ask for it, 1 if only the schemas do, and 2 if only the calls do. */
   rank: number
 }
 
+/** What asks for an order. Where two orders contradict each other, the lower rank wins. */
+const RANK = {
+  schemasAndUse: 0,
+  /** A subscriber needs more, and its publishers are unknown. */
+  eventSchemas: 1,
+  schemas: 2,
+  calls: 3,
+  events: 4,
+} as const
+
 export function callOrder(input: CallOrderInput): CallOrder {
-  const candidates = input.changed.flatMap((contract) => candidatesFor(contract, input))
+  const candidates = input.changed.flatMap((contract) => [
+    ...eventCandidates(contract, input),
+    ...candidatesFor(contract, input),
+  ])
   const isOpposed = (one: Candidate): boolean =>
     candidates.some(({ first, second, rank }) => first === one.second && second === one.first && rank === one.rank)
 
@@ -56,30 +75,80 @@ export function callOrder(input: CallOrderInput): CallOrder {
 
     // With no order, both change together, and a call waits for a method that is about to exist.
     if (isOpposed(candidate) || precedes(second, first, order.precedences, input)) {
-      if (rank === 0) order.conflicts.push(precedence)
+      // Without its order, the change of an event is refused.
+      if (rank === RANK.schemasAndUse && !precedence.isForEvents) order.conflicts.push(precedence)
     } else if (!order.precedences.some((each) => each.first === first && each.second === second))
       order.precedences.push(precedence)
   }
   return order
 }
 
+function eventCandidates({ service, before, after }: ChangedContract, input: CallOrderInput): Candidate[] {
+  const others = input.callers.filter((caller) => caller !== service)
+  const publisherFirst = (first: string, rank: number): Candidate => ({
+    first,
+    second: service,
+    callee: service,
+    isForEvents: true,
+    rank,
+  })
+
+  // The schemas are compared when its rollout begins, and then it is too late to order anything.
+  if (!before || !after) {
+    const publishers = input.isRollback ? [] : input.publishersOf(service)
+    return others.flatMap((other) => (publishers.includes(other) ? publisherFirst(other, RANK.events) : []))
+  }
+
+  const publishersOf = ({ names }: TaskChange): { publishers: string[]; isSeen: boolean } => {
+    const seen = names.flatMap((name) => input.publishersOf(service, name))
+    return { publishers: others.filter((other) => seen.length === 0 || seen.includes(other)), isSeen: seen.length > 0 }
+  }
+  const needingMore = narrowedHandlers(before, after).map(publishersOf)
+  const needingLess = narrowedHandlers(after, before).map(publishersOf)
+  return [
+    ...needingMore.flatMap(({ publishers, isSeen }) =>
+      publishers.map((first) => publisherFirst(first, isSeen ? RANK.schemasAndUse : RANK.eventSchemas)),
+    ),
+    // In the wrong order, its events would only be retried, so this gives way to calls.
+    ...needingLess.flatMap(({ publishers }) =>
+      publishers.map((second) => ({ first: service, second, callee: service, rank: RANK.schemas })),
+    ),
+  ]
+}
+
+function narrowedHandlers(before: readonly MethodDescriptor[], after: readonly MethodDescriptor[]): TaskChange[] {
+  return taskChanges(before, after).filter(({ kind, topics }) => kind === 'narrowed' && topics.length > 0)
+}
+
 function candidatesFor(contract: ChangedContract, input: CallOrderInput): Candidate[] {
-  const { service: callee } = contract
-  const { gained, lost, isOpaque } = differences(contract)
+  const { service: callee, before = [], after = [] } = contract
+  const { gained: allGained, lost: allLost, isOpaque } = differences(contract)
+  const handlers = [...narrowedHandlers(before, after), ...narrowedHandlers(after, before)].flatMap(
+    ({ method, names }) => [...names, methodNamed(after, method)?.name, methodNamed(before, method)?.name],
+  )
 
   return input.callers.flatMap((caller): Candidate[] => {
     if (caller === callee) return []
 
     const isCaller = input.isKnownToCall(caller, callee)
+    const rank = isCaller ? RANK.schemasAndUse : RANK.schemas
     const calleeFirst = { first: callee, second: caller, callee }
     const callerFirst = { first: caller, second: callee, callee }
+    const isForCalls = (method: string): boolean =>
+      !handlers.includes(method) || input.isKnownToCall(caller, callee, method)
+    const gained = allGained.filter(isForCalls)
+    const lost = allLost.filter(isForCalls)
     const usesLost = lost.some((method) => input.isKnownToCall(caller, callee, method))
 
-    if (usesLost) return [{ ...callerFirst, rank: 0 }, ...(gained.length > 0 ? [{ ...calleeFirst, rank: 0 }] : [])]
-    if (gained.length > 0 && lost.length > 0 && input.isRollback) return [{ ...callerFirst, rank: isCaller ? 0 : 1 }]
-    if (gained.length > 0) return [{ ...calleeFirst, rank: isCaller ? 0 : 1 }]
-    if (lost.length > 0) return [{ ...callerFirst, rank: isCaller ? 0 : 1 }]
-    return isOpaque && isCaller ? [{ ...(input.isRollback ? callerFirst : calleeFirst), rank: 2 }] : []
+    if (usesLost)
+      return [
+        { ...callerFirst, rank: RANK.schemasAndUse },
+        ...(gained.length > 0 ? [{ ...calleeFirst, rank: RANK.schemasAndUse }] : []),
+      ]
+    if (gained.length > 0 && lost.length > 0 && input.isRollback) return [{ ...callerFirst, rank }]
+    if (gained.length > 0) return [{ ...calleeFirst, rank }]
+    if (lost.length > 0) return [{ ...callerFirst, rank }]
+    return isOpaque && isCaller ? [{ ...(input.isRollback ? callerFirst : calleeFirst), rank: RANK.calls }] : []
   })
 }
 
@@ -108,7 +177,7 @@ function differences({ before, after }: ChangedContract): { gained: string[]; lo
 /** Returns those of `methods` that the others lack, or that have a field, a value or a caller which the others lack. */
 function methodsWithMore(methods: readonly MethodDescriptor[], others: readonly MethodDescriptor[]): string[] {
   return methods.flatMap((method) => {
-    const other = others.find(({ name }) => name === method.name)
+    const other = methodNamed(others, method.name)
     if (!other) return method.name
 
     const isSame = isSameJson(partsOf(method), partsOf(other))
@@ -118,8 +187,8 @@ function methodsWithMore(methods: readonly MethodDescriptor[], others: readonly 
   })
 }
 
-function partsOf({ params, result, item }: MethodDescriptor): Record<string, JsonSchema | undefined> {
-  return { params, result, item }
+function partsOf({ params, result, item, topics }: MethodDescriptor): Record<string, JsonSchema | undefined> {
+  return { params, result, item, topics: topics && { enum: topics } }
 }
 
 /** Lists the properties and the allowed values in some schemas, each with its path. */

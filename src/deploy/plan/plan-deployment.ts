@@ -10,9 +10,12 @@ import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import {
   type Incompatibilities,
   incompatibilities,
+  METHOD_REMOVED,
   type MethodChange,
   NO_LONGER_PUBLIC,
 } from './compatibility/incompatibilities.ts'
+import { type TaskChange, taskChanges } from './compatibility/task-changes.ts'
+import { type TaskUse, type TaskVerdict, taskVerdict } from './compatibility/task-verdict.ts'
 import { scheduleProblem } from '../../base/text/cron.ts'
 import { startOrder, neededBy } from './dependencies.ts'
 import { diffDeployments } from './diff-deployments.ts'
@@ -45,6 +48,8 @@ export interface PlanDeploymentInput {
   callersOf(method: string): readonly string[]
   /** The calls that end with the same change, and so cannot break. */
   endingCalls?: DeployRequest['endingCalls']
+  /** Absent if the service has no tasks. */
+  taskUse?: TaskUse | undefined
   /** If true, refusals that can be overridden become warnings. */
   force: boolean
 }
@@ -73,10 +78,12 @@ export function planDeployment(input: PlanDeploymentInput): DeployPlan {
     methods.before && methods.after
       ? incompatibilities(methods.before, methods.after, (method) => input.callersOf(method))
       : { breaking: [], unclear: [] }
+  const verdicts = taskVerdicts(input)
   const { moves, problems, isNowhere } = unchangedPlacement(input, plan) ?? placementOf(input)
   const all = [
     ...versionRefusals(before, next),
     ...compatibilityRefusals(found.breaking.map((change) => withAffectedCallers(change, input))),
+    ...verdicts.flatMap(({ refusal }) => (refusal ? { code: 'INCOMPATIBLE' as const, message: refusal } : [])),
     ...(isNowhere ? [{ code: 'NO_PLACE' as const, message: problems.join(' ') }] : []),
     ...dependencyRefusals(input),
     ...ruleRefusals(next),
@@ -98,17 +105,33 @@ export function planDeployment(input: PlanDeploymentInput): DeployPlan {
     warnings: [
       ...overridden.map(({ message }) => message),
       ...(isNowhere ? [] : problems),
+      ...verdicts.flatMap(({ warning }) => warning ?? []),
       ...found.breaking
         .filter(({ callers }) => callers.every(isUser))
-        .map(({ method, what, callers }) => {
-          const who =
-            callers.length === 0 ? 'it has not been called' : `it has only been called manually, by ${list(callers)},`
-          return `${method}: ${what}; ${who} in the last few days`
-        }),
+        .filter(({ method, what }) => !verdicts.some((each) => each.method === method && each.findings.includes(what)))
+        .map((change) => `${change.method}: ${change.what}; ${harmlessUse(change, input)}`),
       ...found.unclear.map(({ method, what }) => `${method}: ${what}`),
       ...versionWarnings(before, next, found),
     ],
   }
+}
+
+/** Returns a verdict on each change that affects tasks or events. */
+function taskVerdicts({ next, methods, taskUse }: PlanDeploymentInput): (TaskVerdict & TaskChange)[] {
+  if (!taskUse || !methods.before || !methods.after) return []
+  return taskChanges(methods.before, methods.after)
+    .map((change) => ({ ...change, ...taskVerdict(next.service, change, taskUse) }))
+    .filter(({ refusal, warning }) => refusal ?? warning)
+}
+
+/** Says why a breaking change is not refused. */
+function harmlessUse({ method, callers }: MethodChange, { methods, taskUse }: PlanDeploymentInput): string {
+  if (callers.length > 0) return `it has only been called manually, by ${list(callers)}, in the last few days`
+
+  const handlesEvents = methods.before?.some(({ name, topics }) => name === method && topics)
+  return handlesEvents || taskUse?.hasRunOwnTask(method)
+    ? 'only its own tasks and events use it'
+    : 'it has not been called in the last few days'
 }
 
 interface Move {
@@ -189,7 +212,7 @@ function compatibilityRefusals(breaking: readonly MethodChange[]): Refusal[] {
     .filter(({ callers }) => !callers.every(isUser))
     .map(({ method, what, callers }) => ({
       code: 'INCOMPATIBLE',
-      message: `${method}: ${what}, but ${list(callers.filter((caller) => !isUser(caller)))} called it in the last few days. Keep the old method alongside the new one, or use --force`,
+      message: `${method}: ${what}, but ${list(callers.filter((caller) => !isUser(caller)))} called it in the last few days. Keep the old method alongside the new one, ${what === METHOD_REMOVED ? `list ${method} in the former names of the new one (formerNames), ` : ''}or use --force`,
     }))
 }
 

@@ -89,12 +89,12 @@ import { firstRevisions } from '../migrations/cluster/0012-first-revisions.ts'
 import { removedSecrets } from '../migrations/cluster/0013-removed-secrets.ts'
 import { projectScopes } from '../migrations/cluster/0014-project-scopes.ts'
 import { Migrations } from '../migrations/migrations.ts'
-import { type TaskCounts, withWaitingTasks } from '../../deploy/coordinator/scopes/waiting-tasks.ts'
 import type { HeldTasks, TaskHoldings } from '../../tasks/contract/task-holdings.ts'
 import { ClusterMessagingStore } from '../../deploy/coordinator/scopes/cluster-messaging.ts'
 import { TaskPlaces } from '../../deploy/coordinator/scopes/task-places.ts'
 import { TaskPlaceRecorder } from '../../deploy/coordinator/scopes/task-place-recorder.ts'
 import { SharedTaskDatabase, type SharedTaskDatabaseNeeds } from '../../databases/coordinator/shared-task-database.ts'
+import type { TaskCounts } from '../../deploy/coordinator/scopes/waiting-tasks.ts'
 import { LastResult } from '../../base/last-result.ts'
 
 export interface DeployCoordinatorNeeds extends Pick<ClusterUpgradesNeeds, 'prepareRestart'> {
@@ -272,8 +272,7 @@ export function createDeployCoordinator(
     bucketStatusOf: (service): BucketStatus => orchestrator.get(service).bucket ?? { copies: [] },
     neededForControl: needs.neededForControl ?? (() => [identity.nodeId]),
   })
-  const reviewPlan: ClusterCheck['withNote'] = async (previews, plans) =>
-    withWaitingTasks(needs.tasks, await nodeCheck.withNote(previews, plans))
+  const reviewPlan: ClusterCheck['withNote'] = (previews, plans) => nodeCheck.withNote(previews, plans)
   const variableNeeds = { records, secrets: secretStore, originalOf }
   const meter = new UsageMeter({ ...moverNeeds, unusedData })
   const limits = new StoredLimits({ clock, log, meter, store: limitStore, checks: limitChecks })
@@ -291,6 +290,7 @@ export function createDeployCoordinator(
       deploymentBackups((): DefaultBackups => serviceBackups.defaults),
     ],
     reviewPlan,
+    tasks: needs.tasks,
     clock,
     log,
     membership,

@@ -378,6 +378,10 @@ export class InstancePool implements InstanceOwner {
     return this.#calls.methods.metrics(this.#name)
   }
 
+  notePublished(methods: readonly string[]): void {
+    this.#calls.methods.notePublished(this.#name, methods)
+  }
+
   takeCallers(): MethodCallers {
     return this.#calls.methods.takeCallers()
   }

@@ -172,6 +172,11 @@ export class NodeServiceHost implements ServiceHost {
     return { ...pool.state(), ...(isKept && { isKept }), ...(unreachableUses.length > 0 && { unreachableUses }) }
   }
 
+  /** Records that a service has published an event for these methods. */
+  notePublished(service: string, methods: readonly string[]): void {
+    this.#pools.get(service)?.notePublished(methods)
+  }
+
   takeCallers(): ReadonlyMap<string, MethodCallers> {
     const reported = this.pools().map((pool) => [pool.name, pool.takeCallers()] as const)
     return new Map(reported.filter(([, methods]) => Object.keys(methods).length > 0))

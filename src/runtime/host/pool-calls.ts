@@ -2,6 +2,7 @@ import { RpcError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Reply } from '../../rpc/index.ts'
 import type { MethodDispatcher } from '../../service/calls/dispatch/method-dispatcher.ts'
+import { namesOf } from '../../service/definition/former-names.ts'
 import type { MethodCall } from '../../service/sdk/method.ts'
 import type { ReadyInfo, InstanceRun } from '../drivers/instance-run.ts'
 import type { InstanceSupervisor } from './instance-supervisor.ts'
@@ -39,6 +40,8 @@ export class PoolCalls {
     this.#pool = pool
     this.methods = new PublishedMethods(needs, {
       isAwaited: () => this.isAwaited,
+      isKnownToAll: (name) =>
+        this.#ready.every(({ runFacts }) => runFacts?.methods.some((method) => namesOf(method).includes(name))),
       forward: (...call) => this.#forward(...call),
     })
     this.gap = new CallGap(needs.clock)

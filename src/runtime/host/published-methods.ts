@@ -7,6 +7,7 @@ import type { MethodDispatcher } from '../../service/calls/dispatch/method-dispa
 import { MethodStats } from '../../service/calls/dispatch/method-stats.ts'
 import { ResultsEpoch } from '../../service/calls/dispatch/result-cache.ts'
 import type { MethodDescriptor, MethodMetrics } from '../../service/definition/descriptor.ts'
+import { namesOf } from '../../service/definition/former-names.ts'
 import { parameterNames } from '../../service/definition/schema-check.ts'
 import type { ReadyInfo } from '../drivers/instance-run.ts'
 import type { MethodCall } from '../../service/sdk/method.ts'
@@ -17,6 +18,8 @@ import type { ServiceRuntime } from '../../service/sdk/service-runtime.ts'
 export interface CallForwarder {
   /** Whether a call would have to wait for the next instance. */
   isAwaited(): boolean
+  /** Whether every instance that accepts calls has a method under this name. */
+  isKnownToAll(name: string): boolean
   /** @throws {RpcError} if no instance can accept the call */
   forward(method: string, params: unknown, call: MethodCall, reply: Reply): void
 }
@@ -61,6 +64,11 @@ export class PublishedMethods {
     return this.#methods.map(({ stats, descriptor }) => stats.metrics(service, descriptor.name))
   }
 
+  /** @param methods those that get an event of the service, as `service/method` */
+  notePublished(service: string, methods: readonly string[]): void {
+    for (const method of methods) this.#callers.noteName(method, service)
+  }
+
   takeCallers(): MethodCallers {
     return this.#callers.take()
   }
@@ -69,6 +77,12 @@ export class PublishedMethods {
     const runtime = placeholderRuntime(service)
     return methods.map((descriptor): LocalMethod => {
       const name = formatMethodName(service, descriptor.name)
+      // During an update that renames the method, some instances know only a former name.
+      const sharedName = (): string =>
+        formatMethodName(
+          service,
+          namesOf(descriptor).find((each) => this.#forwarder.isKnownToAll(each)) ?? descriptor.name,
+        )
       return {
         name,
         descriptor: { ...descriptor, service },
@@ -80,7 +94,8 @@ export class PublishedMethods {
         parameterNames: parameterNames(descriptor.params),
         stats: this.#statsOf(descriptor.name),
         isAwaited: () => this.#forwarder.isAwaited(),
-        forward: (params, call, reply) => this.#forwarder.forward(name, params, call, reply),
+        forward: (params, call, reply) =>
+          this.#forwarder.forward(descriptor.formerNames ? sharedName() : name, params, call, reply),
       }
     })
   }

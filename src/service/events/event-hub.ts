@@ -46,6 +46,8 @@ export interface EventHubNeeds {
   scopes?: Pick<ServiceScopes, 'of' | 'tasksOf'> | undefined
   /** Stores an event as one task for each of these methods. Resolves when they are durable. */
   queueEvent?: ((event: PublishedEvent, methods: readonly string[]) => Promise<void>) | undefined
+  /** Called with the methods for which a service's event is being queued. */
+  onQueue?: ((publisher: string, methods: readonly string[]) => void) | undefined
   /** Called when the subscriptions change, because they are part of this node's gossip record. */
   onChange(): void
 }
@@ -147,6 +149,7 @@ export class EventHub {
   }
 
   #queue(event: PublishedEvent, methods: readonly string[]): Promise<void> {
+    this.#needs.onQueue?.(event.from.service, methods)
     const stored = this.#needs.queueEvent?.(event, methods) ?? CONFIRMED
     stored.catch((error: unknown) => {
       const fields = { topic: event.topic, methods, traceId: event.traceId, reason: messageOf(error) }

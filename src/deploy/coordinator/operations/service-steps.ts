@@ -280,6 +280,13 @@ async function startRollout(
   const started = state.plan(service)?.deployments.find((deployment) => deployment.generation === generation)
   if (started && started.artifact === (request.artifact ?? started.artifact) && started.by === by)
     return record(started.generation, true)
+
+  const left = await orchestrator.drainTasks(request, context)
+  if (left !== undefined) {
+    const fix = `Once they are done (p2p tasks --service ${service}), deploy again${request.changedBefore ? ' with --force' : ''}`
+    return { state: 'failed', message: `it was not changed, because ${left}. ${fix}` }
+  }
+
   if (replaces.length > 0) {
     await context.until(() => replaces.every((old) => state.plan(old)?.rollout.state !== 'running'), OWN_LIMIT)
     await holds.place(replaces, { operation: id, by, reason: `it is being replaced by ${service}` })

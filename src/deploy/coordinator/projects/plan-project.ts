@@ -174,11 +174,11 @@ async function planListedServices(planning: ProjectPlanning): Promise<ListedServ
 
     const replaces = predecessorsOf(planning, wanted)
     if (request.prune) listed.plans = listed.plans.filter((plan) => !replaces.includes(plan.service))
-    const planned = await planService(planning, wanted, listed.plans, replaces)
+    const follows = calls.precedences.flatMap(({ first, second }) => (second === service ? first : []))
+    const planned = await planService(planning, wanted, listed.plans, { replaces, follows })
     listed.previews.push(withRemarks(planned.preview, callOrderRemarks(calls, service)))
     listed.deployments.push(planned.deployment)
 
-    const follows = calls.precedences.flatMap(({ first, second }) => (second === service ? first : []))
     const position = { earlier: listed.rollouts, plans: listed.plans, replaces, isReversed, follows }
     const step = rolloutStep(planning, planned, position)
     if (step) listed.rollouts.push(step)

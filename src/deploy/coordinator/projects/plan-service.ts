@@ -45,12 +45,13 @@ export const NO_CHANGE = { toVersion: '0.0.0', changes: [], nodes: [], incompati
  * Plans one service of a project.
  * @param plans the cluster's services once those before this one are deployed
  * @param replaces from {@link predecessorsOf}
+ * @param follows the services that change first, because of calls or events
  */
 export async function planService(
   planning: ProjectPlanning,
   wanted: RequestedService,
   plans: readonly ServicePlan[],
-  replaces: readonly string[],
+  { replaces, follows }: Record<'replaces' | 'follows', readonly string[]>,
 ): Promise<PlannedService> {
   const { needs, planners, variables } = planning
   const laterJob = laterJobOf(planning, wanted.service)
@@ -67,6 +68,7 @@ export async function planService(
   }
 
   const own = serviceRequest(planning, wanted)
+  if (follows.length > 0) own.changedBefore = follows
   const assumed = assumedState(planning, wanted, plans)
 
   const { env } = inheritedBy(own, needs.artifacts.get(own.artifact ?? '')?.manifest ?? {}, variables)

@@ -53,6 +53,7 @@ export async function planCallOrder(
     changed: await Promise.all(changing.map(contractOf)),
     callers: changing.map(({ service }) => service),
     isKnownToCall,
+    publishersOf: (service, method) => callers.publishersOf(service, method),
     predecessorsOf,
     isRollback: request.rollback !== undefined,
   })
@@ -99,10 +100,14 @@ export function callOrderRemarks(
 ): Record<'notes' | 'warnings', string[]> {
   const own = precedences.filter(({ second }) => second === service)
   const callees = own.filter(({ first, callee }) => first === callee).map(({ first }) => first)
-  const callers = own.filter(({ first, callee }) => first !== callee).map(({ first }) => first)
+  const callers = own
+    .filter(({ first, callee, isForEvents }) => first !== callee && !isForEvents)
+    .map(({ first }) => first)
+  const publishers = own.filter(({ isForEvents }) => isForEvents).map(({ first }) => first)
   const notes = [
     callees.length > 0 && `It changes after ${callees.join(', ')}, whose new version it may call`,
     callers.length > 0 && `It changes after ${callers.join(', ')}, which may still call its present version`,
+    publishers.length > 0 && `It changes after ${publishers.join(', ')}, whose new events it may need`,
   ]
 
   const unordered = conflicts

@@ -1,8 +1,9 @@
 import { USER_ROLES } from '../../../base/cluster/identity.ts'
-import type { JsonSchema, MethodDescriptor } from '../../../service/index.ts'
+import { type JsonSchema, type MethodDescriptor, namesOf } from '../../../service/index.ts'
 import { schemaFindings } from './schema-comparison.ts'
 
 export const METHOD_REMOVED = 'the method was removed'
+const FORMER_NAME_REMOVED = 'the former name was removed'
 export const NO_LONGER_PUBLIC =
   'the method is no longer public: only its own project may call it, or without a project, the services on its node'
 
@@ -32,15 +33,33 @@ export function incompatibilities(
   callersOf: (method: string) => readonly string[],
 ): Incompatibilities {
   const found: Incompatibilities = { breaking: [], unclear: [] }
-  const byName = new Map(after.map((descriptor) => [descriptor.name, descriptor]))
   for (const old of before) {
-    const callers = [...callersOf(old.name)]
-    for (const { what, isCertain } of methodFindings(old, byName.get(old.name))) {
-      const changes = isCertain ? found.breaking : found.unclear
-      changes.push({ method: old.name, what, callers })
+    for (const [now, names] of Map.groupBy(namesOf(old), (name) => methodNamed(after, name))) {
+      if (!now) {
+        for (const name of names)
+          found.breaking.push({ method: name, what: removalOf(old, name), callers: [...callersOf(name)] })
+        continue
+      }
+
+      const [method = old.name] = names
+      const callers = [...new Set(names.flatMap((name) => callersOf(name)))]
+      for (const { what, isCertain } of methodFindings(old, now)) {
+        const changes = isCertain ? found.breaking : found.unclear
+        changes.push({ method, what, callers })
+      }
     }
   }
   return found
+}
+
+/** Finds the method that a call under this name reaches. */
+export function methodNamed(methods: readonly MethodDescriptor[], name: string): MethodDescriptor | undefined {
+  return methods.find((method) => namesOf(method).includes(name))
+}
+
+/** Describes the loss of one of a method's names. */
+export function removalOf(old: MethodDescriptor, name: string): string {
+  return name === old.name ? METHOD_REMOVED : FORMER_NAME_REMOVED
 }
 
 function itemFindings(before: JsonSchema, after: JsonSchema): { what: string; isCertain: boolean }[] {
@@ -50,11 +69,7 @@ function itemFindings(before: JsonSchema, after: JsonSchema): { what: string; is
   }))
 }
 
-function methodFindings(
-  old: MethodDescriptor,
-  now: MethodDescriptor | undefined,
-): { what: string; isCertain: boolean }[] {
-  if (!now) return [{ what: METHOD_REMOVED, isCertain: true }]
+function methodFindings(old: MethodDescriptor, now: MethodDescriptor): { what: string; isCertain: boolean }[] {
   const findings: { what: string; isCertain: boolean }[] = []
   if (old.isPublic && !now.isPublic) findings.push({ what: NO_LONGER_PUBLIC, isCertain: true })
   if (USER_ROLES.indexOf(now.requiredRole) > USER_ROLES.indexOf(old.requiredRole)) {
@@ -63,6 +78,9 @@ function methodFindings(
       isCertain: false,
     })
   }
+  const lostTopics = old.topics?.filter((topic) => !now.topics?.includes(topic)) ?? []
+  if (lostTopics.length > 0)
+    findings.push({ what: `it no longer lists ${lostTopics.join(', ')} in "on"`, isCertain: false })
   if (old.params && now.params) findings.push(...schemaFindings(old.params, now.params, 'params'))
   // The old version had no schema, so it is unknown which parameters callers send.
   else if (now.params) findings.push({ what: 'params are now validated against a schema', isCertain: false })

@@ -1,7 +1,10 @@
 import type { Principal } from '../../../base/cluster/identity.ts'
 
-/** Callers by method. */
+/** Callers by method. Under `service/method`, a service lists itself if it has published an event for that method. */
 export type MethodCallers = Readonly<Record<string, readonly string[]>>
+
+/** Stands for the caller of a task that a service has queued for itself. Unlike its own calls, such a task can outlive the version that queued it. */
+export const OWN_TASK = 'task:own'
 
 /** Maximum number of callers recorded per method. This is enough to show that the method is in use. */
 const CALLERS_MAX = 32
@@ -18,7 +21,10 @@ export class CallerTracker {
     this.#lastMethod = method
     this.#lastCaller = caller
     const name = nameOf(caller)
-    if (name === undefined) return
+    if (name !== undefined) this.noteName(method, name)
+  }
+
+  noteName(method: string, name: string): void {
     const noted = this.#methods.get(method)
     if (!noted) this.#methods.set(method, new Set([name]))
     else if (noted.size < CALLERS_MAX) noted.add(name)

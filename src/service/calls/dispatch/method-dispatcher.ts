@@ -161,6 +161,11 @@ export class MethodDispatcher {
     return invocation
   }
 
+  /** Records that a caller still uses a former name of a method, so that the name is not removed by mistake. */
+  noteFormerName(name: string, method: LocalMethod, origin: ReceivedCall): void {
+    if (!this.#accessError(method, origin)) method.callers?.note(name.slice(name.indexOf('/') + 1), origin.caller)
+  }
+
   /** Cancels a call whose caller is no longer waiting. */
   cancel(invocation: Invocation, reason: Error): void {
     if (this.#open.delete(invocation)) invocation.abort(reason)

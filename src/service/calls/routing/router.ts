@@ -136,8 +136,14 @@ export class Router implements Caller, UnreadCaller {
     const found = local.find(method)
     if (!found && expected.has(serviceOf(method))) return this.#startWhenAvailable(method, params, origin, reply)
     if (!found) throw this.#routes.notHere(method)
-    const invocation = local.start(found, params, origin, reply)
+    const invocation = this.#startHere(method, found, params, origin, reply)
     return { cancel: (reason) => local.cancel(invocation, reason) }
+  }
+
+  #startHere(name: string, method: LocalMethod, params: unknown, origin: ReceivedCall, reply: Reply): Invocation {
+    const { local } = this.#needs
+    if (name !== method.name) local.noteFormerName(name, method, origin)
+    return local.start(method, params, origin, reply)
   }
 
   #startWhenAvailable(method: string, params: unknown, origin: ReceivedCall, reply: Reply): ServedCall {
@@ -147,7 +153,7 @@ export class Router implements Caller, UnreadCaller {
       if (cancellation.reason) throw cancellation.reason
       const found = local.find(method)
       if (!found) throw this.#routes.notStarted(method)
-      const invocation = local.start(found, params, origin, reply)
+      const invocation = this.#startHere(method, found, params, origin, reply)
       cancellation.listen((reason) => local.cancel(invocation, reason))
     })
     return cancellation
@@ -170,7 +176,7 @@ export class Router implements Caller, UnreadCaller {
     const here = !call.avoidsHere && this.#mayRunHere(target) ? local.find(method) : undefined
     const isBetterElsewhere = here && !call.tried && this.#isBetterElsewhere(call, here)
     if (here && !isBetterElsewhere)
-      this.#follow(local.start(here, params, request, this.#replyFromHere(call, here)), request)
+      this.#follow(this.#startHere(method, here, params, request, this.#replyFromHere(call, here)), request)
     else if (!here && this.#isExpectedHere(call) && !this.#routes.hasOther(call)) {
       this.#needs.expected.wait(serviceOf(method), request, call.reply, () => this.#run(call))
     } else this.#callElsewhere(call)

@@ -9,6 +9,7 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { isOnline, type Member } from '../../../../src/base/cluster/member.ts'
 import type { ServiceKind } from '../../../../src/base/services/service-name.ts'
 import type { HostRouter, RoutedHost } from '../../../../src/deploy/contract/host-steps.ts'
+import type { TaskCounts } from '../../../../src/deploy/coordinator/scopes/waiting-tasks.ts'
 import { createDeployCoordinator, type DeployCoordinator } from '../../../../src/node/coordinator/deploy-coordinator.ts'
 import type { OrchestratorArtifacts } from '../../../../src/deploy/coordinator/index.ts'
 import { DeployAgent } from '../../../../src/deploy/index.ts'
@@ -104,6 +105,8 @@ export class Cluster {
   backupTask: ((nodeId: NodeId, task: unknown) => AsyncIterable<unknown>) | undefined
   /** Stands in for the data that services have written outside their volumes. Set it before the workers start. */
   writtenOn: ((nodeId: NodeId) => WrittenData[]) | undefined
+  /** Stands in for the tasks of the nodes. Set it before the coordinator starts. */
+  tasks: TaskCounts | undefined
   /** Called for each new service runner. */
   onHost: (nodeId: NodeId, host: StubHost) => void = () => {}
   /** Stands in for the tasks that the nodes report. Set it before the coordinator starts. */
@@ -144,6 +147,7 @@ export class Cluster {
         membership: this.members,
         calls: this.#callsOf(identity),
         artifacts: this.#artifacts(),
+        ...(this.tasks && { tasks: { ...this.tasks, held: () => [], knowsHoldings: () => true } }),
         repack: async (bundle, change) => {
           const uploaded = this.uploaded.get(bundle) as Uploaded
           this.uploaded.set(`${bundle}-repacked`, { ...uploaded, manifest: change(uploaded.manifest) })

@@ -333,7 +333,7 @@ describe('a deployment is rejected without side effects when', () => {
     const refusal = {
       code: 'P2P_DEPLOY_REFUSED',
       message:
-        'Service shop was not deployed: buy: the method was removed, but web called it in the last few days. Keep the old method alongside the new one, or use --force',
+        'Service shop was not deployed: buy: the method was removed, but web called it in the last few days. Keep the old method alongside the new one, list buy in the former names of the new one (formerNames), or use --force',
     }
     await assert.rejects(cluster.orchestrator.deploy({ service: 'shop', artifact }, ADA), refusal)
     await cluster.killCoordinator()

@@ -310,7 +310,8 @@ export class ServiceLifecycle {
       const queue = async (data: object | null): Promise<void> => {
         await proxy[this.name].later[name](data ?? {})
       }
-      for (const topic of [options.on ?? []].flat()) this.#events.subscribe(topic, queue, { method: name })
+      const subscription = { method: name, formerNames: options.formerNames }
+      for (const topic of [options.on ?? []].flat()) this.#events.subscribe(topic, queue, subscription)
     }
   }
 

@@ -132,7 +132,17 @@ const ASSIGNMENT = z.object({
   /** Recent callers of the service on this node. */
   callers: optional(CALLERS),
   /** The methods with `on` that its running instances have. */
-  eventMethods: optional(z.array(z.object({ pattern: z.string().max(128), method: z.string().max(128) })).max(512)),
+  eventMethods: optional(
+    z
+      .array(
+        z.object({
+          pattern: z.string().max(128),
+          method: z.string().max(128),
+          formerNames: z.array(z.string().max(63)).max(128).optional(),
+        }),
+      )
+      .max(512),
+  ),
   /** Sent only by nodes of 3.20, and not read. */
   productionCalls: optional(z.array(z.string().max(128)).max(64)),
 })

@@ -39,6 +39,6 @@ export function checkFormerNames(service: string, methods: readonly LoadedMethod
   }
 }
 
-function isNameList(value: unknown): value is string[] {
+export function isNameList(value: unknown): value is string[] {
   return Array.isArray(value) && value.every((name) => typeof name === 'string' && isMethodName(name))
 }

@@ -50,14 +50,14 @@ export class ChildEvents implements LifecycleEvents {
   subscribe<Data>(
     pattern: string,
     handler: (data: Data, event: ServiceEvent) => void | Promise<void>,
-    { delivery = 'balanced', data, method }: MethodSubscribeOptions<Data> = {},
+    { delivery = 'balanced', data, method, formerNames }: MethodSubscribeOptions<Data> = {},
   ): () => void {
     checkPattern(pattern)
     const number = ++this.#lastNumber
     const handle = checkedHandler(handler, data)
     const take = (handled: HandledEvent): Promise<boolean> => this.#handle(handled, handle)
     this.#queues.set(number, new EventQueue(1, take, ({ event }) => event.from.nodeId))
-    void this.#send(SUBSCRIBE_METHOD, { number, pattern, delivery, method }, causeOf(this.#needs.random))
+    void this.#send(SUBSCRIBE_METHOD, { number, pattern, delivery, method, formerNames }, causeOf(this.#needs.random))
     return () => {
       const queue = this.#queues.get(number)
       if (!queue) return

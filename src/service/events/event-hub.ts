@@ -160,8 +160,9 @@ export class EventHub {
 
   /** The rule is checked here as well as at the publisher, whose node may have an older plan or release. */
   #deliver({ event, scope, queued }: Publication, balanced: ReadonlySet<unknown>): void {
-    this.#delivered += this.#subscribers.deliver(event, balanced, ({ service, method }) => {
-      if (method !== undefined && queued.includes(`${service}/${method}`)) return false
+    this.#delivered += this.#subscribers.deliver(event, balanced, ({ service, method, formerNames = [] }) => {
+      const isQueued = (name: string): boolean => queued.includes(`${service}/${name}`)
+      if (method !== undefined && (isQueued(method) || formerNames.some(isQueued))) return false
 
       const own = this.#needs.scopes?.of(service)
       return mayHear(partyIn(own, event.from.service, scope), { service, scope: own })

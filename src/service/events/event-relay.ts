@@ -10,6 +10,7 @@ import {
   type ServedCall,
 } from '../../rpc/index.ts'
 import type { ActiveSubjects } from '../calls/dispatch/active-subjects.ts'
+import { FORMER_NAMES_MAX, isNameList } from '../definition/former-names.ts'
 import {
   EVENT_METHOD,
   GIVEN_BACK,
@@ -81,7 +82,7 @@ export class EventRelay {
     return { cancel: () => {} }
   }
 
-  #subscribe({ number, pattern, delivery, method }: Record<string, unknown>): void {
+  #subscribe({ number, pattern, delivery, method, formerNames }: Record<string, unknown>): void {
     if (typeof number !== 'number' || this.#subscriptions.has(number)) {
       throw new RpcError('P2P_RPC_INVALID_PARAMS', `${SUBSCRIBE_METHOD} requires a unique subscription number`)
     }
@@ -92,6 +93,7 @@ export class EventRelay {
       pattern: text(pattern),
       delivery: delivery === 'all' ? 'all' : 'balanced',
       method: typeof method === 'string' && isMethodName(method) ? method : undefined,
+      formerNames: isNameList(formerNames) ? formerNames.slice(0, FORMER_NAMES_MAX) : undefined,
       atOnce: AT_ONCE,
       take: async ({ data, traceId, spanId, subject, hops, ...event }) => {
         const head = JSON.stringify({ number, ...event })

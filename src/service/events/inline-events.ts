@@ -31,7 +31,7 @@ export class InlineEvents implements LifecycleEvents {
   subscribe<Data>(
     pattern: string,
     handler: (data: Data, event: ServiceEvent) => void | Promise<void>,
-    { delivery = 'balanced', data: schema, method }: MethodSubscribeOptions<Data> = {},
+    { delivery = 'balanced', data: schema, method, formerNames }: MethodSubscribeOptions<Data> = {},
   ): () => void {
     const handle = checkedHandler(handler, schema)
     const subscription = this.#hub.subscribe({
@@ -40,6 +40,7 @@ export class InlineEvents implements LifecycleEvents {
       pattern,
       delivery,
       method,
+      formerNames,
       atOnce: 1,
       take: async ({ data, hops, spanId, ...event }) => {
         const value = readResult(event.topic, data)

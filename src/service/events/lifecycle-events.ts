@@ -3,6 +3,8 @@ import type { ServiceEvent, ServiceEvents, SubscribeOptions } from '../sdk/servi
 export interface MethodSubscribeOptions<Data> extends SubscribeOptions<Data> {
   /** Set if the subscription queues this method of the service, because of its option `on`. */
   method?: string
+  /** Those of that method. */
+  formerNames?: readonly string[] | undefined
 }
 
 /** The event API as a service's lifecycle uses it. */

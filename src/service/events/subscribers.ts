@@ -37,6 +37,8 @@ export interface ServiceSubscription {
   readonly delivery: NonNullable<SubscribeOptions['delivery']>
   /** Set if the subscription queues this method of the service, because of its option `on`. */
   readonly method?: string | undefined
+  /** Those of that method. */
+  readonly formerNames?: readonly string[] | undefined
   /** Maximum number of events handled concurrently. Events are delivered in order. */
   readonly atOnce: number
   /**
@@ -109,9 +111,13 @@ export class Subscribers {
   eventMethodsOf(service: string): EventMethod[] {
     const found = new Map<string, EventMethod>()
     for (const { subscription, absence } of this.#all) {
-      const { pattern, method } = subscription
+      const { pattern, method, formerNames } = subscription
       if (subscription.service === service && method !== undefined && !absence)
-        found.set(`${method} ${pattern}`, { pattern, method: `${service}/${method}` })
+        found.set(`${method} ${pattern}`, {
+          pattern,
+          method: `${service}/${method}`,
+          ...(formerNames && { formerNames }),
+        })
     }
     return [...found.values()]
   }
@@ -170,6 +176,10 @@ export class Subscribers {
       if (delivery === 'all') delivered += this.#push(subscriber, waiting)
       else if (balanced.has(service)) turns.set(turn, [...(turns.get(turn) ?? []), subscriber])
     }
+
+    // During an update that renames a method, only the new instances get its events.
+    for (const { subscription } of [...turns.values()].flat())
+      for (const name of subscription.formerNames ?? []) turns.delete(`${subscription.service}/${name}`)
     for (const instances of turns.values()) delivered += this.#push(this.#pick(instances, this.#rotation), waiting)
     if (turns.size > 0) this.#rotation++
     return delivered

@@ -94,12 +94,21 @@ function nextEventMethods(
   // A node must not have other services' methods called.
   const own = all.filter(({ method }) => method.startsWith(`${service}/`))
   const unique = new Map(
-    own.map(({ method, pattern }): [string, EventMethod] => [`${method} ${pattern}`, { pattern, method }]),
+    own.map(({ method: name, pattern }): [string, EventMethod] => {
+      const method = sharedName(service, name, own)
+      return [`${method} ${pattern}`, { pattern, method }]
+    }),
   )
   const methods = [...unique.keys()].sort().flatMap((key) => unique.get(key) ?? [])
 
   // During a rollout, the list belongs to no single generation.
   return { processGeneration: others.length === 0 ? generation : 0, methods }
+}
+
+/** While a rollout renames a method, its events are queued only under the former name, which both versions accept. */
+function sharedName(service: string, name: string, all: readonly EventMethod[]): string {
+  const formerNames = all.flatMap((each) => (each.method === name ? (each.formerNames ?? []) : []))
+  return all.find(({ method }) => formerNames.some((former) => method === `${service}/${former}`))?.method ?? name
 }
 
 function reportsOn({ reports }: ReportedMessagingNeeds, service: string): AssignmentReport[] {

@@ -418,6 +418,18 @@ describe('events of a service in its own process', () => {
     assert.deepEqual(heard.sort(), ['award', 'mail'])
   })
 
+  test('reach a method once while it has subscribed under its former name too', async () => {
+    const { hub, ofProcess } = behindLink()
+    const heard: string[] = []
+    ofProcess.subscribe('orders.paid', () => void heard.push('receipt'), { method: 'receipt' })
+    ofProcess.subscribe('orders.paid', () => void heard.push('mail'), { method: 'mail', formerNames: ['receipt'] })
+    await settle()
+
+    await hub.publish('shop', 'orders.paid', {}, cause)
+    await settle()
+    assert.deepEqual(heard, ['mail'])
+  })
+
   test('are received and published over the link', async () => {
     const { hub, ofProcess, changes } = behindLink()
     const heard: [unknown, ServiceEvent][] = []

@@ -289,6 +289,19 @@ export const ERROR_CODES = {
    * @fix The message gives the reason, and `p2p logs` shows the service's output.
    */
   P2P_SERVICE_START_FAILED: { rpc: -32049, http: 500, retryable: true },
+  /** A task with this `id` exists, but has other parameters or another tenant. @fix Use a different `id` for different work. */
+  P2P_TASK_CONFLICT: { rpc: -32054, http: 409, retryable: false },
+  /** The task whose result was requested is dead or cancelled, or its result was not kept. @fix See `p2p tasks show TASK`. */
+  P2P_TASK_FAILED: { rpc: -32055, http: 422, retryable: false },
+  /** The task has already finished, so it cannot take a signal. @fix Read its state with `tasks.get`. */
+  P2P_TASK_FINISHED: { rpc: -32056, http: 409, retryable: false },
+  /**
+   * A task's code has used a step, a sleep or a signal wrongly, or has exceeded a limit. The task is dead-lettered at once.
+   * @fix Correct the code as the message says, deploy it, and run `p2p tasks retry`.
+   */
+  P2P_TASK_INVALID: { rpc: -32057, http: 422, retryable: false },
+  /** The task does not exist, is no longer kept, or belongs to another project or tenant. @fix Use the ID that `later` has returned. */
+  P2P_TASK_NOT_FOUND: { rpc: -32058, http: 404, retryable: false },
   // HTTP API and access tokens
   /**
    * The password is correct, but the account requires a second factor.

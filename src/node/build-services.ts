@@ -138,6 +138,7 @@ export async function buildServices(
   const { connectToPort } = uses
   const announce = (): Promise<void> => metrics.reportNow()
   const tasks = createTasks(access, { services, specOf: deployments.specOf, spans, connectToPort, announce }, options)
+  await stack.start({ name: 'task queues', start: async () => {}, stop: () => tasks.close() })
   const metrics = createMetrics(access, { services, traffic: gatewayParts.traffic, tasks, portGuard }, options)
   const ownMetrics = () => metrics.machines().find((machine) => machine.nodeId === nodeId)?.metrics
   otlp?.watch({ machine: ownMetrics, services, traffic: gatewayParts.traffic }, identity.cluster)

@@ -44,8 +44,6 @@ export interface CallRequest extends Call {
   waitsForTransfer?: boolean | undefined
   /** Set if the caller belongs to the method's project, so that the call may go to another node although the method is not public. */
   isToSibling?: boolean | undefined
-  /** Gives an instance on this node no preference over the others. For a node that makes the calls of a whole project. */
-  isSpread?: boolean | undefined
 }
 
 /** A call received over a connection, from another node or (in a service process) from the local node. */

@@ -46,6 +46,8 @@ import { handleRpcBody } from '../service/calls/rpc-endpoint.ts'
 import type { ServiceDefinition } from '../service/sdk/define-service.ts'
 import { type ServiceSource, sourceOfDefinition } from '../service/definition/loaded-service.ts'
 import { ServiceLifecycle } from '../service/service-lifecycle.ts'
+import { InstanceTasks } from '../service/tasks/instance-tasks.ts'
+import type { TaskTargets } from '../service/tasks/task-targets.ts'
 import type { ServiceHost } from './service-spec.ts'
 import type { CheckedSite } from '../base/services/pages.ts'
 import type { KnownProjects } from '../base/services/project-index.ts'
@@ -136,6 +138,7 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
   /** While this is above zero, changes are not announced, so that other nodes never see a replaced service as unavailable. */
   #replacements = 0
   readonly #builtins = new Map<string, ServiceLifecycle>()
+  readonly #builtinTasks = new WeakMap<ServiceLifecycle, InstanceTasks>()
   readonly #listeners = new Listeners()
   readonly #callsByNode = new Map<NodeId, number>()
   #hasStarted = false
@@ -206,6 +209,29 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
   /** Starts and stops services other than the built-in ones. */
   get host(): ServiceHost {
     return this.#host
+  }
+
+  get taskTargets(): TaskTargets {
+    const dispatch = this.#dispatch
+    return {
+      find: (method) => dispatch.find(method),
+      startAttempt: (...attempt) => dispatch.startAttempt(...attempt),
+      instancesOf: (service) => {
+        const builtin = this.#builtins.get(service)
+        if (!builtin) return this.#host.get(service)?.taskInstances ?? []
+
+        const create = (): InstanceTasks => new InstanceTasks({ clock: this.#needs.clock, host: builtin.tasks })
+        const tasks = this.#builtinTasks.get(builtin) ?? create()
+        this.#builtinTasks.set(builtin, tasks)
+        return [tasks]
+      },
+      isPublic: (method) => {
+        const { descriptor } = dispatch.find(method) ?? {}
+        return descriptor !== undefined && isPublicIn(this.scopes.of(descriptor.service), descriptor)
+      },
+      has: (service) => this.#isKnown(service),
+      onChange: (listener) => this.onChange(listener),
+    }
   }
 
   /**
@@ -458,6 +484,7 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
     const instance = new ServiceLifecycle(
       {
         clock,
+        random,
         log,
         dispatch: this.#dispatch,
         createProxy: (service, runtime) =>
@@ -470,7 +497,7 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
         onChange: () => this.#changed(),
       },
       name,
-      { isBuiltin: true, folder: undefined, startTimeoutMs, stopTimeoutMs },
+      { nodeId, isBuiltin: true, folder: undefined, startTimeoutMs, stopTimeoutMs },
     )
     this.#builtins.set(name, instance)
     return instance

@@ -1,7 +1,7 @@
 export type { Call, CallTarget } from '../rpc/index.ts'
 export { bothListeners, type CallSpan, openSpan, type SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/call-context.ts'
-export { neverRan } from './calls/routing/resilience.ts'
+export { withStack } from './calls/thrown-at.ts'
 export { isSibling, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
 export type { PublishedEvent } from './events/subscribers.ts'
 export type { ResultCache } from './calls/dispatch/result-cache.ts'
@@ -79,3 +79,23 @@ export {
 } from './definition/built-folder.ts'
 export { matchesTopic } from './events/event-topic.ts'
 export { topicPatternOf } from './events/subscribers.ts'
+export { USE_TASK } from './calls/task-client.ts'
+export type { RetryPolicy, TaskInfo, TaskState } from './sdk/task.ts'
+export {
+  type Attempt,
+  type AttemptEnd,
+  type AttemptStart,
+  bytesInMessage,
+  bytesOfEntry,
+  DELAY_MS_MAX,
+  type HistoryEntry,
+  STEP_NAME_CHARACTERS_MAX,
+  TASK_BYTES_MAX,
+  type TaskError,
+  type TaskWait,
+  VALUE_BYTES_MAX,
+} from './tasks/attempt.ts'
+export { ATTEMPT_END, HISTORY_ENTRY, PROGRESS, RETRY_POLICY, TASK_ERROR, TASK_WAITS } from './tasks/attempt-schemas.ts'
+export type { InstanceTasks } from './tasks/instance-tasks.ts'
+export type { TaskTargets } from './tasks/task-targets.ts'
+export { storedText, storedValue } from './tasks/task-value.ts'

@@ -4,6 +4,7 @@ import { cutReason } from '../base/text/cut-text.ts'
 import { messageOf, RpcError } from '../base/errors.ts'
 import type { Logger } from '../base/logging/log.ts'
 import type { ServiceRecord } from '../base/cluster/member.ts'
+import type { Random } from '../base/random.ts'
 import type { Clock } from '../base/time.ts'
 import { checkConfig, configIssues } from './definition/config-check.ts'
 import type { MethodMetrics, ServiceContract, ServiceDescription, ServiceStatus } from './definition/descriptor.ts'
@@ -28,6 +29,8 @@ import { createServiceMetrics, type ServiceMetrics } from './sdk/service-metrics
 import type { ServiceProxy } from './sdk/service-proxy.ts'
 import type { ServiceRuntime, SettingsChange } from './sdk/service-runtime.ts'
 import type { LoadedMethod, LoadedService, ServiceSource } from './definition/loaded-service.ts'
+import { createTaskClient } from './calls/task-client.ts'
+import { TaskHost } from './tasks/task-host.ts'
 import type { OpenWeb } from './web/open-web.ts'
 import type { WebServer } from './web/web-server.ts'
 import { withinLimit } from './within-limit.ts'
@@ -40,6 +43,7 @@ const DESCRIPTION_LENGTH_MAX = 1_000
 
 export interface InstanceNeeds {
   clock: Clock
+  random: Random
   log: Logger
   dispatch: Pick<MethodDispatcher, 'add' | 'remove' | 'drain'>
   createProxy(serviceName: string, runtime: () => ServiceRuntime): ServiceProxy
@@ -53,6 +57,7 @@ export interface InstanceNeeds {
 }
 
 export interface InstanceOptions {
+  nodeId: string
   isBuiltin: boolean
   /** Directory with the service's files; undefined for a built-in service. */
   folder: string | undefined
@@ -69,6 +74,7 @@ export interface InstanceOptions {
 /** Manages one service from `initialize` to `cleanup`. The service's errors are reflected in its status. */
 export class ServiceLifecycle {
   readonly name: string
+  readonly tasks: TaskHost
   readonly #needs: InstanceNeeds
   readonly #options: InstanceOptions
   readonly #metrics: ServiceMetrics
@@ -100,6 +106,8 @@ export class ServiceLifecycle {
     )
     this.#results = new ResultsEpoch(needs.clock)
     this.#events = needs.createEvents(name)
+    const find = (method: string): LocalMethod | undefined => this.#methods.find((each) => each.name === method)
+    this.tasks = new TaskHost({ ...needs, find }, options.nodeId)
     this.#settings = { config: options.config ?? {}, secrets: options.secrets ?? {} }
     const settings = (): Settings => this.#settings
     this.#runtime = {
@@ -107,6 +115,7 @@ export class ServiceLifecycle {
       logger: needs.log.child(`Service.${name}`),
       proxy: needs.createProxy(name, () => this.#runtime),
       events: withEventServices(this.#events, () => this.#runtime),
+      tasks: createTaskClient(() => this.#runtime.proxy),
       metrics: this.#metrics,
       get config() {
         return settings().config
@@ -337,6 +346,7 @@ export class ServiceLifecycle {
 
   async #cleanUp(): Promise<void> {
     this.#events.close()
+    this.tasks.stop(stoppingReason(this.name))
     this.#stopping.abort(stoppingReason(this.name))
     const body = this.#body
     if (!body) return

@@ -103,6 +103,7 @@ export class StandaloneService {
     this.#instance = new ServiceLifecycle(
       {
         clock,
+        random,
         log,
         dispatch: this.#dispatch,
         createProxy: (name, runtime) =>
@@ -113,6 +114,7 @@ export class StandaloneService {
       },
       this.name,
       {
+        nodeId,
         isBuiltin: false,
         folder: undefined,
         startTimeoutMs: START_TIMEOUT_MS,

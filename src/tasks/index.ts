@@ -1,5 +1,6 @@
 export { ClusterTasks, type LostTasks } from './cluster-tasks.ts'
 export type { TaskList } from './contract/task-list.ts'
+export type { TaskDisk } from './node-queues.ts'
 export { NodeTasks, type TaskReport } from './node-tasks.ts'
-export { TaskDisk } from './task-disk.ts'
+export { SqliteStore } from './store/sqlite-store.ts'
 export { taskMethods } from './task-methods.ts'

@@ -1,37 +1,37 @@
-import type { NodeIdentity } from '../base/cluster/identity.ts'
+import type { NodeId, NodeIdentity } from '../base/cluster/identity.ts'
 import type { Component } from '../base/component.ts'
-import { codeOf, messageOf, RpcError, StorageError } from '../base/errors.ts'
-import type { ProjectScope, TaskDatabase } from '../base/services/scope.ts'
 import { isReservedName } from '../base/services/service-name.ts'
-import { delay } from '../base/time.ts'
-import { parseMethodName, readResult } from '../rpc/index.ts'
-import { contextOfNode, type PublishedEvent, serviceOf, type ServiceScopes } from '../service/index.ts'
+import { waitAtMost } from '../base/time.ts'
+import { type PublishedEvent, serviceOf, type ServiceScopes } from '../service/index.ts'
 import type { TaskHoldings } from './contract/task-holdings.ts'
-import type { TakenTasks, TaskDestination, TaskErasure, TaskMove } from './contract/task-transfer.ts'
-import { DatabaseQueue, type DatabaseStore } from './database-queue.ts'
+import type { TaskErasure, TaskMove } from './contract/task-transfer.ts'
+import { NewTasks } from './new-tasks.ts'
+import { NodeQueues, type NodeQueuesNeeds, type OpenDatabase } from './node-queues.ts'
+import { takeFromOlderNode } from './older-nodes.ts'
+import { eraseTasks, moveTasks, type TaskMover } from './queue/hand-over.ts'
+import { originCounts, type QueueStats, queueStats } from './queue/queue-stats.ts'
 import { RecentOrigins } from './recent-origins.ts'
-import { type NewTask, originOf, type QueueStats, type TaskFilter, type TaskRequest } from './task.ts'
-import { TaskAdmission, type TaskAdmissionNeeds } from './task-admission.ts'
-import type { ListedQueue } from './task-listing.ts'
-import { type HeldTask, TaskQueue, type TaskQueueNeeds } from './task-queue.ts'
-import type { TaskStore } from './task-store.ts'
+import type { ReportAnswer, RunAnswer, RunOrder, RunReport } from './run-messages.ts'
+import { TaskRunner, type TaskRunnerNeeds } from './runner/task-runner.ts'
+import { StoreRequests, type StoreRequestsNeeds } from './store-requests.ts'
+import { TaskAdmission } from './task-admission.ts'
+import { TaskFinder } from './task-finder.ts'
+import type { NewTask, Task, TaskRequest } from './task.ts'
 
-const DISK_LIMITS = { runningMax: 32, runningOfMethodMax: 8 } as const
-/** How long a new task waits for its project's database. This covers a failover, and ends before the caller's own 30 s do. */
-const STORE_MS_MAX = 25_000
-const STORE_RETRY_MS = 200
 /** No task starts while a batch is on its way, so a move gives up early. */
 const MOVE_BATCH_MS_MAX = 10_000
-/** Maximum size of the tasks in one message, unless it has only one. */
-const MESSAGE_BYTES = 1024 ** 2
+/** The limit of a message between a queue and a runner. A report waits for a commit. */
+const RUN_MESSAGE_MS_MAX = 30_000
+/** How long a node that is stopping waits for its attempts. */
+const FINISH_MS_MAX = 5_000
 /** The most that a report may list. */
 const QUEUES_MAX = 512
 
-export interface NodeTasksNeeds extends Omit<TaskQueueNeeds, 'store' | 'admit'>, TaskAdmissionNeeds {
+export interface NodeTasksNeeds
+  extends Omit<NodeQueuesNeeds, 'admission' | 'send' | 'started'>,
+    Pick<TaskRunnerNeeds, 'targets' | 'spans'>,
+    Pick<StoreRequestsNeeds, 'calls'> {
   scopes: ServiceScopes
-  disk: TaskStore
-  /** Opens the tasks of a project in a database that runs on this node. */
-  openDatabase(service: string, project: string, signal: AbortSignal): Promise<DatabaseStore>
   /** Sends the coordinators a report with {@link NodeTasks.report}. Never rejects. */
   announce(): Promise<void>
 }
@@ -42,251 +42,156 @@ export interface TaskReport {
   holdings: TaskHoldings
 }
 
-interface OpenDatabase {
-  queue: DatabaseQueue
-  /** The latest scope of its project. */
-  scope: ProjectScope
-}
-
-/** A node's tasks: those on its disk, and those in the databases whose primary it has. It sends each new task to its project's store. */
+/** Joins a node's parts in tasks: it stores those of its services, keeps the queues of its stores, and runs attempts for any queue. */
 export class NodeTasks implements Component {
   readonly name = 'tasks'
+  readonly queues: NodeQueues
+  readonly requests: StoreRequests
+  readonly newTasks: NewTasks
+  readonly finder: TaskFinder
+  readonly runner: TaskRunner
   readonly #needs: NodeTasksNeeds
-  readonly #identity: NodeIdentity
+  readonly #nodeId: NodeId
   readonly #admission: TaskAdmission
-  readonly #disk: TaskQueue
   readonly #origins: RecentOrigins
-  readonly #databases = new Map<string, OpenDatabase>()
-  readonly #closing = new Set<Promise<void>>()
+  readonly #started = Promise.withResolvers<void>()
+  readonly #closing = new AbortController()
   readonly #unsubscribe: (() => void)[] = []
+  #knowsDisk = false
 
   constructor(needs: NodeTasksNeeds, identity: NodeIdentity) {
+    const { nodeId } = identity
+    const admission = new TaskAdmission(needs)
+    const origins = new RecentOrigins(needs.clock, () => needs.announce())
+    const started = this.#started.promise
+    const queues = new NodeQueues({ ...needs, admission, started, send: (to, order) => this.#order(to, order) }, nodeId)
+    const requests = new StoreRequests({ ...needs, queues, origins }, identity)
+
     this.#needs = needs
-    this.#identity = identity
-    this.#admission = new TaskAdmission(needs)
-    this.#disk = new TaskQueue(
-      { ...needs, store: needs.disk, admit: (request) => this.#admission.admitFromDisk(request) },
-      { identity, name: identity.nodeId, ...DISK_LIMITS },
-    )
-    this.#origins = new RecentOrigins(needs.clock, async () => {
-      await this.#disk.recount()
-      await needs.announce()
-    })
+    this.#nodeId = nodeId
+    this.#admission = admission
+    this.#origins = origins
+    this.queues = queues
+    this.requests = requests
+    this.newTasks = new NewTasks({ ...needs, admission, requests }, nodeId)
+    this.finder = new TaskFinder({ ...needs, requests }, nodeId)
+    this.runner = new TaskRunner({ ...needs, identity, send: (to, report) => this.#report(to, report) })
   }
 
   async start(): Promise<void> {
+    const { scopes } = this.#needs
     this.#unsubscribe.push(
       this.#admission.follow(),
-      this.#needs.scopes.onPlan(() => this.#followPlan()),
+      this.runner.follow(),
+      scopes.onPlan(() => this.queues.followPlan()),
     )
-    this.#followPlan()
-    await this.#disk.start()
+    this.queues.followPlan()
+    this.#started.resolve()
+
+    // A disk that cannot be opened is tried again, and holds nothing else up.
+    const known = (): void => void (this.#knowsDisk = true)
+    this.queues.existing(undefined).then(known, known)
   }
 
+  /** Lets the running attempts finish, for a short time. The queues stay open until {@link close}, because stopping services still queue tasks. */
   async stop(): Promise<void> {
-    for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
-    for (const service of this.#databases.keys()) this.#close(service)
-    await Promise.all([this.#disk.stop(), ...this.#closing])
+    await waitAtMost(this.#needs.clock, FINISH_MS_MAX, this.runner.finish())
   }
 
-  /** Queues a call of a service on this node. @returns the task's ID, once it is durable @throws {P2PError} */
-  async queue(request: TaskRequest, delayMs = 0): Promise<string> {
-    if (!parseMethodName(request.method))
-      throw new RpcError(
-        'P2P_RPC_INVALID_PARAMS',
-        'A task needs the names of a service and a method, as in proxy.mail.later.send()',
-      )
+  async close(): Promise<void> {
+    for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
+    this.#closing.abort()
+    await this.queues.stop()
+  }
 
-    const [id = ''] = await this.#store(request.service, [this.#admission.prepare(request)], delayMs)
+  /** Queues a call of a service on this node. @param params as JSON @returns the task's ID, once it is durable @throws {P2PError} */
+  async queue(request: TaskRequest, params: string, delayMs = 0): Promise<string> {
+    const [id = ''] = await this.newTasks.store(request.service, [this.newTasks.make(request, params, delayMs)])
     return id
   }
 
   /** Queues an event of a service on this node for the methods with `on`. */
   async queueEvent(event: PublishedEvent, methods: readonly string[]): Promise<void> {
-    const { topic, data, from, subject, traceId, spanId, hops } = event
-    const cause = { subject, traceId, parentSpanId: spanId, hops: hops + 1 }
-    const common = { params: readResult(topic, data) ?? {}, publisher: from.service, ...cause }
-    const requests = methods.map((method) => this.#admission.prepare({ ...common, method, service: serviceOf(method) }))
-    await this.#store(from.service, requests, 0)
+    await this.newTasks.store(event.from.service, this.tasksOfEvent(event, methods))
   }
 
-  /** Stores tasks that a node has sent. */
-  async take(database: string | undefined, sent: readonly NewTask[]): Promise<TakenTasks> {
-    const nowMs = this.#needs.clock.wallMs()
-    const tasks = sent.map((task) => onOwnClock(task, nowMs))
-
-    // A task runs in this node's name, and a built-in service has more rights on a coordinator than on the sender.
-    const reserved = tasks.find(({ request }) => isReservedName(request.service))
-    if (reserved) throw new RpcError('P2P_RPC_ACCESS_DENIED', `No node takes the tasks of ${reserved.request.service}`)
-
-    try {
-      return { ids: await (database === undefined ? this.#addToDisk(tasks) : this.#queueOf(database).add(tasks)) }
-    } catch (error) {
-      return { failure: messageOf(error), isFull: codeOf(error) === 'P2P_STORAGE_FULL' }
-    }
+  tasksOfEvent({ data, from, subject, traceId, spanId }: PublishedEvent, methods: readonly string[]): NewTask[] {
+    const common = { publisher: from.service, subject, traceId, parentSpanId: spanId }
+    const params = data.text === 'null' ? '{}' : data.text
+    return methods.map((method) => this.newTasks.make({ ...common, method, service: serviceOf(method) }, params))
   }
 
-  queues(): ListedQueue[] {
-    const stores = [undefined, ...this.#databases.keys()]
-    return stores.map((database) => ({ database, open: () => this.#queueOf(database) }))
+  takeFromOlderNode(sent: Parameters<typeof takeFromOlderNode>[2]): ReturnType<typeof takeFromOlderNode> {
+    return takeFromOlderNode({ random: this.#needs.random, requests: this.requests }, this.#nodeId, sent)
   }
 
-  /**
-   * Retries or deletes tasks. A number means one on the disk, unless `database` is set. Any other filter applies to all stores.
-   * @returns how many, and the databases that could not be included
-   */
-  async change(
-    action: 'retry' | 'drop',
-    filter: TaskFilter,
-    only: { database: string | undefined } | undefined,
-  ): Promise<{ changed: number; unknown: string[] }> {
-    const all = [undefined, ...this.#databases.keys()]
-    const stores = only ? all.filter((database) => database === only.database) : all
-    const unknown = stores.flatMap((database) =>
-      database && !this.#databases.get(database)?.queue.queue ? database : [],
+  /** Handles a runner's report. */
+  async takeReport(nodeId: NodeId, report: RunReport): Promise<ReportAnswer> {
+    return (
+      (await this.queues
+        .find(report.database)
+        ?.report(nodeId, report)
+        .catch(() => undefined)) ?? {}
     )
-
-    let changed = 0
-    for (const database of stores)
-      if (database === undefined || !unknown.includes(database))
-        changed += await this.#queueOf(database)[action](filter)
-    return { changed, unknown }
   }
 
   /** Passes tasks to another store. Those that are running stay. @returns the number of tasks that have moved */
-  move({ database, project, to }: TaskMove, signal: AbortSignal): Promise<number> {
-    const scope = database === undefined ? undefined : this.#databases.get(database)?.scope
-    const movable = ({ request, isRunning }: HeldTask): TaskRequest | undefined => {
-      if (!request || isRunning || isReservedName(request.service)) return undefined
-      if (scope) return this.#leavingDatabase(scope, request)
-      // A project must not get the tasks of a deleted one.
-      return project && (request.projectId ?? project.id) !== project.id ? undefined : request
-    }
+  async move({ database, project, to }: TaskMove, signal: AbortSignal): Promise<number> {
+    const queue = await this.queues.existing(database)
+    if (!queue || (to.nodeId === this.#nodeId && to.database === database)) return 0
 
-    const send = async (held: HeldTask[]): Promise<HeldTask[]> => {
-      const moving = held.flatMap((task) => {
-        const request = movable(task)
-        return request ? { ...task, request } : []
-      })
-      for (const batch of inMessages(moving)) idsOf(await this.#send(to, batch, MOVE_BATCH_MS_MAX, signal), to)
-      return moving
+    const source = this.queues.database(database)
+    const mover: TaskMover = {
+      requestOf: ({ request }) => {
+        if (!request || isReservedName(request.service)) return undefined
+        if (source && !source.isShared) return this.#leavingProject(source, request)
+        // A project must not get the tasks of a deleted one.
+        return project && (request.projectId ?? project.id) !== project.id ? undefined : request
+      },
+      send: async (tasks) =>
+        void (await this.requests.add(to, tasks, {}, () => ({ timeoutMs: MOVE_BATCH_MS_MAX, signal }))),
     }
-    return this.#queueOf(database).handOver({ origins: project?.services }, send, signal)
+    return moveTasks(queue, { origins: project?.services }, mover, signal)
   }
 
   /** Deletes the tasks that a deleted project has queued, and those that wait for it. @returns their number */
   async erase({ services, successorId }: TaskErasure, signal: AbortSignal): Promise<number> {
-    const isObsolete = ({ request }: HeldTask): boolean => {
+    const isObsolete = ({ request, origin }: Task): boolean => {
       if (successorId === undefined || !request) return true
-      if (services.includes(originOf(request))) return request.projectId !== successorId
+      if (services.includes(origin)) return request.projectId !== successorId
       return request.targetId !== undefined && request.targetId !== successorId
     }
 
-    const selection = { origins: services, targets: services }
-    const others = [...this.#databases.values()].filter(({ scope }) => scope.id !== successorId)
+    const others = this.queues.databases().filter(({ scope }) => scope.id !== successorId)
     let count = 0
-    for (const queue of [this.#disk, ...others.flatMap((each) => each.queue.queue ?? [])])
-      count += await queue.handOver(selection, async (tasks) => tasks.filter(isObsolete), signal)
+    for (const queue of [await this.queues.existing(undefined), ...others.map(({ keeper }) => keeper.queue)])
+      if (queue) count += await eraseTasks(queue, { origins: services, targets: services }, isObsolete, signal)
     return count
   }
 
-  /** Returns the latest counts, and refreshes them in the background. Undefined until the disk has been counted. */
+  /** Undefined while the tasks on the disk are unknown. */
   report(): TaskReport | undefined {
-    const onDisk = this.#disk.stats()
-    const databases = [...this.#databases.values()].map(({ queue }) => ({
-      service: queue.service,
-      problem: queue.problem,
-      queues: queue.queue?.stats()?.queues,
-    }))
-    if (!onDisk) return undefined
+    const nowMs = this.#needs.clock.wallMs()
+    const { disk } = this.queues
+    if (disk ? !disk.queue : !this.#knowsDisk) return undefined
 
-    const inDatabases = databases.flatMap(({ service, queues = [] }) =>
-      queues.map((each) => ({ ...each, database: service })),
+    const databases = this.queues.databases()
+    const inDatabases = databases.flatMap(({ service, keeper: { queue } }) =>
+      queue ? queueStats(queue, nowMs).map((each) => ({ ...each, database: service })) : [],
     )
     return {
-      queues: [...onDisk.queues, ...inDatabases].slice(0, QUEUES_MAX),
+      queues: [...(disk?.queue ? queueStats(disk.queue, nowMs) : []), ...inDatabases].slice(0, QUEUES_MAX),
       holdings: {
-        origins: this.#origins.mark(onDisk.origins),
-        databases: databases.map(({ service, problem, queues }) => ({
-          service,
-          count: queues?.reduce((sum, { waiting, deadLettered }) => sum + waiting + deadLettered, 0),
-          problem,
-        })),
+        origins: this.#origins.mark(disk?.queue ? originCounts(disk.queue) : []),
+        databases: databases.map(holdingsOf),
       },
     }
   }
 
-  /** It never falls back on the disk, because a task that is confirmed must outlive this machine. @returns the IDs */
-  async #store(origin: string, requests: readonly TaskRequest[], delayMs: number): Promise<string[]> {
-    const { clock } = this.#needs
-    const addedMs = clock.wallMs()
-    const tasks = requests.map((request) => ({ request, addedMs, dueMs: addedMs + delayMs }))
-    const deadlineMs = clock.nowMs() + STORE_MS_MAX
-
-    for (;;) {
-      const database = this.#databaseOf(origin)
-      if (!database) return (await this.#addToDisk(tasks)).map((id) => `${this.#identity.nodeId}:${id}`)
-
-      const taken = await this.#sendToDatabase(origin, database, tasks, deadlineMs - clock.nowMs())
-      const isFinal = 'ids' in taken || taken.isFull || clock.nowMs() + STORE_RETRY_MS >= deadlineMs
-      if (isFinal)
-        return idsOf(taken, { nodeId: '', database: database.service }).map((id) => `${database.service}:${id}`)
-      await delay(clock, STORE_RETRY_MS)
-    }
-  }
-
-  #databaseOf(origin: string): TaskDatabase | undefined {
-    return this.#needs.scopes.of(origin)?.taskDatabases?.find(({ isFormer }) => !isFormer)
-  }
-
-  /** @throws {P2PError} only if the tasks are too large to send */
-  async #sendToDatabase(
-    origin: string,
-    { service, nodeId }: TaskDatabase,
-    tasks: readonly NewTask[],
-    timeoutMs: number,
-  ): Promise<TakenTasks> {
-    if (nodeId === undefined) return { failure: 'it is not on any node', isFull: false }
-
-    // A primary that has been replaced may never answer.
-    const replaced = new AbortController()
-    const unsubscribe = this.#needs.scopes.onPlan(() => {
-      if (this.#databaseOf(origin)?.nodeId !== nodeId) replaced.abort()
-    })
+  /** The other stores trust their tasks, so one that the project's rule refuses stays where it is. */
+  #leavingProject({ scope }: OpenDatabase, request: TaskRequest): TaskRequest | undefined {
     try {
-      return await this.#send({ nodeId, database: service }, tasks, timeoutMs, replaced.signal)
-    } catch (error) {
-      if (codeOf(error) === 'P2P_TRANSPORT_TOO_LARGE') throw error
-      return { failure: messageOf(error), isFull: false }
-    } finally {
-      unsubscribe()
-    }
-  }
-
-  async #send(
-    to: TaskDestination,
-    tasks: readonly NewTask[],
-    timeoutMs: number,
-    signal: AbortSignal,
-  ): Promise<TakenTasks> {
-    const context = {
-      ...contextOfNode(this.#needs, this.#identity, 'system', timeoutMs, signal),
-      waitsForTransfer: false,
-    }
-    const params = { database: to.database, tasks }
-    return (await this.#needs.calls.call('system/take_tasks', params, context, to.nodeId)) as TakenTasks
-  }
-
-  async #addToDisk(tasks: readonly NewTask[]): Promise<number[]> {
-    const ids = await this.#disk.add(tasks)
-    await this.#origins.note(tasks.map(({ request }) => originOf(request)))
-    return ids
-  }
-
-  /** A disk trusts its tasks, so one that the database's rule refuses stays there. */
-  #leavingDatabase(scope: ProjectScope, request: TaskRequest): TaskRequest | undefined {
-    try {
-      const { isToSibling } = this.#admission.admitFromDatabase(scope, request)
+      const { isToSibling } = this.#admission.admitFromProject(scope, request)
       const targetId = scope.services.includes(serviceOf(request.method)) ? scope.id : request.targetId
       return { ...request, isToSibling, projectId: scope.id, targetId }
     } catch {
@@ -294,82 +199,30 @@ export class NodeTasks implements Component {
     }
   }
 
-  /** @throws {StorageError} P2P_STORAGE_UNAVAILABLE */
-  #queueOf(database: string | undefined): TaskQueue {
-    if (database === undefined) return this.#disk
-
-    const open = this.#databases.get(database)
-    if (open) return open.queue.require()
-    const message = `${this.#identity.nodeId} does not have its primary`
-    throw new StorageError('P2P_STORAGE_UNAVAILABLE', message, { service: database })
+  async #order(nodeId: NodeId, order: RunOrder): Promise<RunAnswer> {
+    if (nodeId === this.#nodeId) return this.runner.order(nodeId, order)
+    return (await this.#send(nodeId, 'system/run_tasks', order)) as RunAnswer
   }
 
-  /** Opens the databases that the plan gives this node, and closes the others. */
-  #followPlan(): void {
-    const planned = new Map<string, ProjectScope>()
-    for (const scope of this.#needs.scopes.projects().values())
-      for (const { service, nodeId } of scope.taskDatabases ?? [])
-        if (nodeId === this.#identity.nodeId) planned.set(service, scope)
-
-    for (const [service, { scope }] of this.#databases)
-      if (planned.get(service)?.project !== scope.project) this.#close(service)
-
-    for (const [service, scope] of planned) {
-      const open = this.#databases.get(service)
-      if (open) open.scope = scope
-      else this.#open(service, scope)
-    }
+  #report(nodeId: NodeId, report: RunReport): Promise<ReportAnswer> {
+    if (nodeId === this.#nodeId) return this.takeReport(nodeId, report)
+    return this.#send(nodeId, 'system/report_tasks', report) as Promise<ReportAnswer>
   }
 
-  #open(service: string, scope: ProjectScope): void {
-    const queue: DatabaseQueue = new DatabaseQueue(
-      {
-        ...this.#needs,
-        open: (signal) => this.#needs.openDatabase(service, scope.project, signal),
-        admit: (request) => this.#admission.admitFromDatabase(open.scope, request),
-      },
-      { identity: this.#identity, service },
-    )
-    const open: OpenDatabase = { queue, scope }
-    this.#databases.set(service, open)
-  }
-
-  #close(service: string): void {
-    const stopped = this.#databases.get(service)?.queue.stop()
-    this.#databases.delete(service)
-    if (!stopped) return
-
-    this.#closing.add(stopped)
-    void stopped.then(() => this.#closing.delete(stopped))
+  #send(nodeId: NodeId, method: string, message: object): Promise<unknown> {
+    return this.requests.call(nodeId, method, message, { timeoutMs: RUN_MESSAGE_MS_MAX, signal: this.#closing.signal })
   }
 }
 
-/** @throws {StorageError} if the store has not taken the tasks */
-function idsOf(taken: TakenTasks, { nodeId, database }: TaskDestination): number[] {
-  if ('ids' in taken) return taken.ids
+function holdingsOf({
+  service,
+  keeper: { queue, problem },
+  isShared,
+}: OpenDatabase): TaskHoldings['databases'][number] {
+  if (!queue) return { service, problem }
 
-  const name = database ?? nodeId
-  const message = `The task was not confirmed by ${database === undefined ? 'the node' : 'the database'} ${name}: ${taken.failure}. See: p2p why ${name}`
-  throw new StorageError(taken.isFull ? 'P2P_STORAGE_FULL' : 'P2P_STORAGE_UNAVAILABLE', message, { service: database })
-}
-
-/** A task must not start late because its sender's clock is ahead. */
-function onOwnClock(task: NewTask, nowMs: number): NewTask {
-  const aheadMs = task.addedMs - nowMs
-  return aheadMs > 0 ? { ...task, addedMs: nowMs, dueMs: task.dueMs - aheadMs } : task
-}
-
-function inMessages(tasks: readonly NewTask[]): NewTask[][] {
-  const messages: NewTask[][] = []
-  let bytes = Infinity
-  for (const { request, addedMs, dueMs, state, attempts, reason } of tasks) {
-    const size = JSON.stringify(request).length
-    if (bytes + size > MESSAGE_BYTES) {
-      messages.push([])
-      bytes = 0
-    }
-    messages.at(-1)?.push({ request, addedMs, dueMs, state, attempts, reason })
-    bytes += size
-  }
-  return messages
+  const origins = originCounts(queue)
+  const count = origins.reduce((sum, each) => sum + each.count, 0)
+  const finished = origins.reduce((sum, each) => sum + (each.finished ?? 0), 0)
+  return { service, count, finished, ...(isShared && { origins }) }
 }

@@ -1,6 +1,5 @@
 import type { Clock } from '../base/time.ts'
 import type { TaskHoldings } from './contract/task-holdings.ts'
-import type { OriginCount } from './task.ts'
 
 /** A service counts as queueing for this long after its last task. */
 const QUEUEING_MS = 60_000
@@ -36,7 +35,7 @@ export class RecentOrigins {
   }
 
   /** Adds to the counts who is queueing. */
-  mark(counts: readonly OriginCount[]): TaskHoldings['origins'] {
+  mark(counts: TaskHoldings['origins']): TaskHoldings['origins'] {
     const nowMs = this.#clock.nowMs()
     for (const [origin, atMs] of this.#lastMs) if (nowMs - atMs >= QUEUEING_MS) this.#lastMs.delete(origin)
 

@@ -1,14 +1,13 @@
+import type { NodeId } from '../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../base/cluster/member.ts'
 import { RpcError } from '../base/errors.ts'
 import type { ProjectScope } from '../base/services/scope.ts'
 import { isSibling, serviceOf, type ServiceScopes } from '../service/index.ts'
+import type { TaskRights } from './queue/task-starter.ts'
 import type { TaskRequest } from './task.ts'
-import type { TaskQueueNeeds } from './task-queue.ts'
-
-type Routing = ReturnType<TaskQueueNeeds['admit']>
 
 export interface TaskAdmissionNeeds {
-  membership: Pick<Membership, 'self' | 'members' | 'onChange'>
+  membership: Pick<Membership, 'members' | 'onChange'>
   scopes: Pick<ServiceScopes, 'of' | 'admit' | 'requireAllowed'>
 }
 
@@ -28,7 +27,7 @@ export class TaskAdmission {
   }
 
   /** Resolves the key in a new task, and adds what another node needs to run it. @throws {RpcError} P2P_RPC_ACCESS_DENIED */
-  prepare(request: TaskRequest): TaskRequest {
+  prepare(request: TaskRequest, nodeId: NodeId): TaskRequest {
     const { scopes } = this.#needs
     const { service, publisher } = request
     const scope = scopes.of(publisher ?? service)
@@ -40,60 +39,36 @@ export class TaskAdmission {
     return {
       ...request,
       method,
+      nodeId,
       isToSibling: isSibling(scope, service, target),
       projectId: scope?.id,
       targetId: scope?.services.includes(target) ? scope.id : advertisedId,
     }
   }
 
-  /** Checks a task from the node's own disk. @throws {RpcError} P2P_RPC_ACCESS_DENIED */
-  admitFromDisk(request: TaskRequest): Routing {
+  /** Checks a task from a store that only nodes write to. @throws {RpcError} P2P_RPC_ACCESS_DENIED */
+  readonly admitTrusted = (request: TaskRequest): TaskRights => {
     const { service, method } = request
     this.#requireSameTarget(request)
 
     const { scopes } = this.#needs
     const scope = scopes.of(service)
     if (scope) scopes.requireAllowed(scope, service, method)
-
-    const isToSibling = request.isToSibling ?? isSibling(scope, service, serviceOf(method))
-    if (!isToSibling && !scope && request.projectId !== undefined) this.#requirePublicHere(method)
-    if (!isToSibling) this.#requireReachable(method)
-    return { isToSibling }
+    return { isToSibling: request.isToSibling ?? isSibling(scope, service, serviceOf(method)) }
   }
 
   /** Checks a task from a project's database. The project can write to that, so a task gets only the project's own rights. */
-  admitFromDatabase(scope: ProjectScope, request: TaskRequest): Routing {
+  admitFromProject(scope: ProjectScope, request: TaskRequest): TaskRights {
     const { service, method } = request
     const target = serviceOf(method)
-    if (!scope.services.includes(target)) this.#requireSameTarget(request)
+    const isForeign = !scope.services.includes(target)
+    if (isForeign) this.#requireSameTarget(request)
 
     if (scope.services.includes(service)) this.#needs.scopes.requireAllowed(scope, service, method)
     else if (service !== target || !scope.eventMethods?.some((each) => each.method === method))
       throw denial(method, `${service} does not belong to ${scope.project}, and the method does not get its events`)
 
-    const isToSibling = isSibling(scope, service, target)
-    if (!isToSibling) this.#requireReachable(method)
-    return { isToSibling, isSpread: true }
-  }
-
-  /** A drain can bring a project's task to a node that does not know the project, and would take its service for a local one. */
-  #requirePublicHere(method: string): void {
-    const target = serviceOf(method)
-    const local = this.#needs.membership.self().record.services.find(({ name }) => name === target)
-    if (local?.privateMethods?.includes(method.slice(target.length + 1))) throw denial(method, 'it is not public')
-  }
-
-  /** Such a task fails and is retried on its own. If it waited for its method instead, it would hold up the tasks that may call that. */
-  #requireReachable(method: string): void {
-    const { membership } = this.#needs
-    const target = serviceOf(method)
-    if (membership.self().record.services.some(({ name }) => name === target)) return
-
-    const name = method.slice(target.length + 1)
-    const online = membership.members().filter(isOnline)
-    const instances = online.flatMap(({ record }) => record.services.filter((each) => each.name === target))
-    if (instances.length > 0 && instances.every(({ privateMethods }) => privateMethods?.includes(name)))
-      throw new Error(`${method} is not public, and its service runs on other nodes. Give the method "public: true"`)
+    return { isToSibling: isSibling(scope, service, target), isForeign, projectId: scope.id }
   }
 
   /** Deleting a project erases its tasks, but a node that was offline may still have some. */

@@ -1,82 +1,92 @@
 import { messageOf } from '../base/errors.ts'
-import type { TaskList, TaskState } from './contract/task-list.ts'
-import type { TaskFacts, TaskFilter } from './task.ts'
-import type { TaskQueue } from './task-queue.ts'
-import type { ListedTasks } from './task-store.ts'
+import { storedValue } from '../service/index.ts'
+import { TASK_STATES, type TaskList, type TaskStates } from './contract/task-list.ts'
+import type { NodeQueues } from './node-queues.ts'
+import { noTasks } from './queue/task-counts.ts'
+import { findTasks, type FoundTask, type ListPosition, statesOf, type TaskFilter } from './queue/task-search.ts'
 
-/** `STATE:NUMBER` of the last task of a page, and `:DATABASE` if it was in one. */
+/** The position of the last task of a page. It begins with `aside` if that task is dead. */
 export const CURSOR = /^(aside|waiting):(\d{1,15})(?::([\w-]{1,63}))?$/
 
-/** One of a node's stores. `database` is undefined for its own disk. */
-export interface ListedQueue {
-  database: string | undefined
-  /** @throws {StorageError} P2P_STORAGE_UNAVAILABLE */
-  open: () => Pick<TaskQueue, 'list'>
-}
-
-interface Position extends Pick<TaskFacts, 'state' | 'id'> {
+interface Position extends ListPosition {
   database: string | undefined
 }
 
 interface ListRequest {
-  nodeId: string
   filter: TaskFilter
   limit: number
   cursor: string | undefined
 }
 
-/** Returns one page of the tasks in all of a node's stores: dead-lettered tasks first, and within each state the highest numbers first. */
-export async function listTasks(queues: readonly ListedQueue[], request: ListRequest): Promise<TaskList> {
-  const { nodeId, filter, limit, cursor } = request
+/** Returns one page of the tasks in all of a node's stores: dead tasks first, and then the newest first. */
+export async function listTasks(queues: NodeQueues, { filter, limit, cursor }: ListRequest): Promise<TaskList> {
   const after = positionOf(cursor)
-  const found: (TaskFacts & Position)[] = []
+  const found: (FoundTask & Position)[] = []
   const databases: NonNullable<TaskList['databases']> = []
-  const counts = { waiting: 0, aside: 0 }
-  let hasMore = false
+  const total = statesOf(noTasks(), 0)
 
-  for (const { database, open } of queues) {
-    let listed: ListedTasks
+  for (const database of [undefined, ...queues.databases().map(({ service }) => service)]) {
     try {
+      const queue = await queues.existing(database)
+      if (!queue) continue
+
       // Stores number their tasks separately, so a store that comes later may have the cursor's own number.
       const isLater = after && (database ?? '') > (after.database ?? '')
-      listed = await open().list(filter, { limit, after: after && { ...after, id: after.id + (isLater ? 1 : 0) } })
+      const page = { limit: limit + 1, after: after && { ...after, seq: after.seq + (isLater ? 1 : 0) } }
+      const { tasks, counts } = await findTasks(queue, filter, page)
+
+      found.push(...tasks.map((each) => ({ ...each, database, isDead: each.state === 'dead', seq: each.task.seq })))
+      for (const state of TASK_STATES) total[state] += counts[state]
+      if (database !== undefined) databases.push({ service: database, ...unfinishedOf(counts, filter) })
     } catch (error) {
       if (database === undefined) throw error
       databases.push({ service: database, unknown: messageOf(error) })
-      continue
     }
-
-    const { tasks, waiting, aside, next } = listed
-    found.push(...tasks.map((task) => ({ ...task, database })))
-    counts.waiting += waiting
-    counts.aside += aside
-    hasMore ||= next !== undefined
-    if (database !== undefined) databases.push({ service: database, waiting, aside })
   }
 
   const page = found.sort(compare).slice(0, limit)
-  const last = hasMore || found.length > limit ? page.at(-1) : undefined
+  const last = found.length > limit ? page.at(-1) : undefined
   return {
-    ...counts,
-    ...(last && { next_cursor: [last.state, last.id, last.database].filter((part) => part !== undefined).join(':') }),
+    ...unfinishedOf(total, filter),
+    states: total,
+    ...(last && { next_cursor: cursorOf(last) }),
     ...(databases.length > 0 && { databases }),
-    tasks: page.map(({ id, database, addedMs, dueMs, ...task }) => ({
-      task: `${database ?? nodeId}:${id}`,
-      ...task,
-      ...(database !== undefined && { database }),
-      added_at_ms: addedMs,
-      next_at_ms: dueMs,
-    })),
+    tasks: page.map(listedOf),
   }
 }
 
+function listedOf({ task, state, reason, database }: FoundTask & Position): TaskList['tasks'][number] {
+  const { id, method, request, status, dueMs } = task
+  return {
+    task: id,
+    ...(database !== undefined && { database }),
+    state: state === 'dead' ? 'aside' : state,
+    method,
+    attempts: status.attempts ?? 0,
+    added_at_ms: status.addedMs,
+    next_at_ms: dueMs,
+    reason,
+    tenant: request?.subject?.tenant,
+    progress: storedValue(status.progress),
+  }
+}
+
+function unfinishedOf(counts: TaskStates, { states }: TaskFilter): Pick<TaskList, 'waiting' | 'aside'> {
+  const count = (state: keyof TaskStates): number => (states.includes(state) ? counts[state] : 0)
+  return { waiting: count('waiting') + count('running') + count('sleeping'), aside: count('dead') }
+}
+
 function positionOf(cursor: string | undefined): Position | undefined {
-  const [, state, id, database] = CURSOR.exec(cursor ?? '') ?? []
-  return state === undefined ? undefined : { state: state as TaskState, id: Number(id), database }
+  const [, state, seq, database] = CURSOR.exec(cursor ?? '') ?? []
+  return state === undefined ? undefined : { isDead: state === 'aside', seq: Number(seq), database }
+}
+
+function cursorOf({ isDead, seq, database }: Position): string {
+  return `${isDead ? 'aside' : 'waiting'}:${seq}${database === undefined ? '' : `:${database}`}`
 }
 
 function compare(a: Position, b: Position): number {
-  if (a.state !== b.state) return a.state === 'aside' ? -1 : 1
-  if (a.id !== b.id) return b.id - a.id
+  if (a.isDead !== b.isDead) return a.isDead ? -1 : 1
+  if (a.seq !== b.seq) return b.seq - a.seq
   return (a.database ?? '') < (b.database ?? '') ? -1 : 1
 }

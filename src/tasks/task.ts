@@ -1,28 +1,131 @@
-import type { Subject } from '../base/cluster/identity.ts'
-import type { TaskState } from './contract/task-list.ts'
+import { hash } from 'node:crypto'
+import type { NodeId, Subject } from '../base/cluster/identity.ts'
+import type { HistoryEntry, TaskError, TaskWait } from '../service/index.ts'
 
-/** A call that is stored and retried until it succeeds. */
+/** The call that a task makes, without its parameters. It never changes. */
 export interface TaskRequest {
   /** The method to call, as `service/method`. */
   method: string
-  /** The parameters, as a JSON value. */
-  params: unknown
   /** The service that makes the call: the one that queued the task or, for an event, the subscriber itself. */
   service: string
   /** Set if the publisher of an event has queued the task. */
   publisher?: string | undefined
+  /** The node on which it was queued. */
+  nodeId?: NodeId | undefined
   /** Whether `service` and the method belong to one project. The node that runs the task may know neither. */
   isToSibling?: boolean | undefined
   /** The `ProjectScope.id` of the task's origin, and that of the method, as far as they were known. */
   projectId?: string | undefined
   targetId?: string | undefined
+  /** The options `id` and `key`, as the user wrote them. */
+  name?: string | undefined
+  key?: string | undefined
   subject?: Subject | undefined
   /** Trace ID shared by all attempts. */
   traceId: string
   /** The span that queued the task, if it was recorded. */
   parentSpanId?: string | undefined
-  /** Length of the chain of calls and events that caused this task. */
-  hops: number
+}
+
+/**
+ * `scheduled` and `retrying` wait for their time, `blocked` for their key, and `ready` for an instance. A running task is stored as `ready`,
+ * because the node that runs it is the authority on that.
+ */
+export const STORED_STATES = [
+  'scheduled',
+  'retrying',
+  'blocked',
+  'ready',
+  'sleeping',
+  'dead',
+  'succeeded',
+  'cancelled',
+] as const
+export type StoredState = (typeof STORED_STATES)[number]
+
+/** The time at which a task wakes that waits for a signal without a timeout. */
+export const NEVER_MS = Number.MAX_SAFE_INTEGER
+
+/** What has happened to a task so far. */
+export interface TaskStatus {
+  /** In Unix milliseconds, like all times of a task. */
+  addedMs: number
+  /** The number of attempts that have failed, and of those since it last saved a step. */
+  attempts?: number | undefined
+  failures?: number | undefined
+  /** The number of times that a run of its handler has ended. */
+  runs?: number | undefined
+  signals?: number | undefined
+  /** Why it has last failed or was interrupted. */
+  reason?: string | undefined
+  waits?: TaskWait[] | undefined
+  /** As JSON. */
+  progress?: string | undefined
+  resultError?: string | undefined
+  /** When and where its last run began. */
+  startedMs?: number | undefined
+  node?: NodeId | undefined
+  /** Set if it is to be cancelled as soon as its attempt has ended. */
+  isCancelled?: boolean | undefined
+  /** Set while it is suspected of crashing its process. */
+  suspicion?: Suspicion | undefined
+}
+
+export interface Suspicion {
+  /** The most tasks that may run in its process, including itself. */
+  groupSize: number
+  /** The number of crashes that it was running in, and of those in which it was the only task. */
+  crashes: number
+  ownCrashes: number
+}
+
+/** A task as its queue has it in memory. */
+export interface Task {
+  readonly id: string
+  /** Its position in the order of arrival. It is derived from the time, so that it stays valid in another store. */
+  readonly seq: number
+  readonly method: string
+  /** The service whose project it belongs to. */
+  readonly origin: string
+  /** See {@link tenantColumn}. */
+  readonly tenant: string
+  /** Digests of its `id` and `key`. Empty if it has none. */
+  readonly name: string
+  readonly key: string
+  /** Undefined if it is damaged. */
+  readonly request: TaskRequest | undefined
+  readonly status: TaskStatus
+  state: StoredState
+  /** Orders the ready tasks of a method, so that tenants take turns. */
+  turn: number
+  /** When it is or was due or, once it has finished, when that was. */
+  dueMs: number
+  bytes: number
+  hasHistory: boolean
+  /** As JSON. Large ones are read only when they are needed. */
+  params: string | undefined
+  /** As JSON. Set only while it is being written. */
+  result?: string | undefined
+}
+
+/** A task on its way into a store. */
+export interface NewTask {
+  id: string
+  request: TaskRequest
+  /** As JSON. */
+  params: string
+  addedMs: number
+  dueMs: number
+  /** Set if it comes from another store. */
+  past?: TaskPast | undefined
+}
+
+export interface TaskPast {
+  seq: number
+  state: StoredState
+  status: TaskStatus
+  result?: string | undefined
+  history: HistoryEntry[]
 }
 
 /** Returns the service whose project a task belongs to. */
@@ -30,55 +133,27 @@ export function originOf({ publisher, service }: TaskRequest): string {
   return publisher ?? service
 }
 
-/** A task on its way into a store. Only one that moves from another store has a history. */
-export interface NewTask
-  extends Pick<TaskFacts, 'addedMs' | 'dueMs'>,
-    Partial<Pick<TaskFacts, 'state' | 'attempts' | 'reason'>> {
-  request: TaskRequest
+export function isFinished(state: StoredState): boolean {
+  return state === 'succeeded' || state === 'cancelled' || state === 'dead'
 }
 
-/** A task as shown to users. Omits the parameters, which may contain secrets. */
-export interface TaskFacts {
-  id: number
-  state: TaskState
-  method: string
-  /** Number of attempts that ran and failed. */
-  attempts: number
-  /** Time at which the task was queued, in Unix milliseconds. */
-  addedMs: number
-  /** Time of the next attempt, in Unix milliseconds. */
-  dueMs: number
-  /** Why the last attempt failed; empty if no attempt has failed. */
-  reason: string
+/** Returns 24 hex digits that stand for these texts. Users' text is hashed where it is indexed, so that it may have any length and character. */
+export function digestOf(...texts: (string | undefined)[]): string {
+  return hash('sha256', JSON.stringify(texts)).slice(0, 24)
 }
 
-/** Selects tasks. An absent field matches every task. */
-export interface TaskFilter {
-  id?: number | undefined
-  state?: TaskState | undefined
-  /** `service/method`, or `service` for all of its methods. */
-  method?: string | undefined
+/** A tenant is stored as JSON, because PostgreSQL's text cannot hold every character. */
+export function tenantColumn(tenant: string | undefined): string {
+  return tenant === undefined ? '' : JSON.stringify(tenant)
 }
 
-/** Selects the tasks that one of `origins` has queued, or that are for one of `targets`. If both are absent, it selects all. */
-export interface TaskSelection {
-  origins?: readonly string[] | undefined
-  targets?: readonly string[] | undefined
+/** Returns the column that tasks with one key share. Projects may choose the same keys. */
+export function keyColumn({ projectId, method, key }: TaskRequest): string {
+  return key === undefined ? '' : digestOf(projectId, method, key)
 }
 
-/** The number of a store's tasks that one service has queued. */
-export interface OriginCount {
-  service: string
-  count: number
-}
-
-/** Statistics on a store's tasks for one target service. */
-export interface QueueStats {
-  service: string
-  waiting: number
-  deadLettered: number
-  /** Waiting tasks that are due or have already failed. Excludes tasks that are merely scheduled for later. */
-  backlog: number
-  /** How long the most overdue task has been due; 0 if no task is due. */
-  overdueMs: number
+/** Returns the first line of an error, for lists and logs. */
+export function reasonOf({ name, code, message }: TaskError): string {
+  const label = code?.startsWith('P2P_') ? undefined : (code ?? (name === 'Error' ? undefined : name))
+  return label === undefined ? message : `${label}: ${message}`
 }

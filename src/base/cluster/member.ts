@@ -57,6 +57,7 @@ export const NODE_FEATURES = {
   secretVariables: 'rolling back to a version from before a variable became a secret',
   separateBackups: 'backups of a service with separate files on several nodes',
   stopFirstOnVolume: 'stopping a web service with a volume before its replacement starts',
+  taskRuns: 'tasks with IDs, keys and steps',
 } as const
 export type NodeFeature = keyof typeof NODE_FEATURES
 

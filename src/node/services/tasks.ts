@@ -6,7 +6,7 @@ import { systemClock as clock, systemFiles as files, systemRandom as random } fr
 import { logStoreThreadUrl } from '../../platform/release-files.ts'
 import type { ServiceManager } from '../../runtime/index.ts'
 import type { SpanListener } from '../../service/index.ts'
-import { NodeTasks, TaskDisk } from '../../tasks/index.ts'
+import { NodeTasks, SqliteStore, type TaskDisk } from '../../tasks/index.ts'
 import type { TaskCalls } from '../../tasks/thread/index.ts'
 import { storeThreads } from '../../telemetry/index.ts'
 import type { DeploymentComponents } from './deployments.ts'
@@ -30,9 +30,7 @@ export function createTasks(
   { services, specOf, connectToPort, announce, spans }: TaskWiringNeeds,
   { config: { stateDirectory }, log }: NodeOptions,
 ): NodeTasks {
-  const directory = join(stateDirectory, 'tasks')
-  const openThread = () => storeThreads(logStoreThreadUrl())<TaskCalls>('tasks', directory)
-  const disk = new TaskDisk({ files, random, openThread, key: keyIn(vault.store) }, directory)
+  const disk = taskDisk(vault.store, join(stateDirectory, 'tasks'), identity.nodeId)
 
   async function openDatabase(service: string, project: string, signal: AbortSignal) {
     const instances = services.host.stateOf(service)?.instances ?? []
@@ -45,24 +43,33 @@ export function createTasks(
       password: secrets[DATABASE_SECRETS.password] ?? '',
       connect: () => connectToPort(`${service}:${manifest.managedDatabase?.port}`, [identity.nodeId]),
     }
-    // Only a node with such a database loads pg-boss.
+    // Only a node with such a database loads its driver.
     const { openPostgresStore } = await import('../../tasks/postgres/index.ts')
-    return openPostgresStore({ clock, log, server }, project, signal)
+    return openPostgresStore(server, project, signal)
   }
 
-  const { scopes } = services
+  const { scopes, taskTargets: targets } = services
   return new NodeTasks(
-    { clock, random, log, membership, calls: services, scopes, disk, openDatabase, announce, spans },
+    { clock, random, log, membership, calls: services, scopes, targets, disk, openDatabase, announce, spans },
     identity,
   )
 }
 
-/** Returns a function that reads the key once, and creates it if there is none. */
-function keyIn(store: ControlStore): () => Promise<Uint8Array> {
-  let known: Promise<Uint8Array> | undefined
-  return () =>
-    (known ??= storedKey(store, KEY).catch((error: unknown) => {
-      known = undefined
-      throw error
-    }))
+function taskDisk(vault: ControlStore, directory: string, nodeId: string): TaskDisk {
+  const path = join(directory, 'queue.db')
+  const earlierPath = join(directory, 'tasks.db')
+  const has = async (file: string): Promise<boolean> => (await files.facts(file)) !== undefined
+
+  return {
+    exists: async () => (await has(path)) || has(earlierPath),
+    async open() {
+      await files.makeDirectory(directory)
+      const request = {
+        path,
+        key: await storedKey(vault, KEY),
+        earlierPath: (await has(earlierPath)) ? earlierPath : undefined,
+      }
+      return SqliteStore.open(storeThreads(logStoreThreadUrl())<TaskCalls>('tasks', directory), nodeId, request)
+    },
+  }
 }

@@ -5,6 +5,8 @@ import { isCrashMessage } from '../../base/logging/crash-messages.ts'
 import { reportCrash } from '../../platform/os/index.ts'
 import type { ServiceMetricsSnapshot } from '../../service/definition/descriptor.ts'
 import { EventRelay } from '../../service/events/event-relay.ts'
+import { InstanceTasks } from '../../service/tasks/instance-tasks.ts'
+import { TaskRelay } from '../../service/tasks/task-relay.ts'
 import { ActiveSubjects } from '../../service/calls/dispatch/active-subjects.ts'
 import { forwardCall } from '../../service/calls/forward-call.ts'
 import {
@@ -69,6 +71,7 @@ export class ChildRun implements InstanceRun {
   #child: LaunchedChild | undefined
   #link: RpcConnection | undefined
   #eventRelay: EventRelay | undefined
+  #taskRelay: TaskRelay | undefined
   #webLink: WebLink | undefined
   #hasLoaded = false
   #name: string | undefined
@@ -88,6 +91,7 @@ export class ChildRun implements InstanceRun {
   readonly #stopping = new AbortController()
 
   readonly ports: Readonly<Record<string, number>>
+  tasks: InstanceTasks | undefined
 
   constructor(needs: DriverNeeds, launcher: ChildLauncher, runSpec: RunSpec, events: RunEvents) {
     this.#needs = needs
@@ -141,9 +145,10 @@ export class ChildRun implements InstanceRun {
   }
 
   async idle(): Promise<void> {
+    const tasks = this.tasks?.finish()
     await this.#needs.visitors?.idle(this.#runSpec.id)
     this.#send({ type: 'drain' })
-    await Promise.all([this.#calls.idle(), this.#eventRelay?.close()])
+    await Promise.all([this.#calls.idle(), this.#eventRelay?.close(), tasks])
   }
 
   ping(signal: AbortSignal): Promise<void> {
@@ -194,6 +199,7 @@ export class ChildRun implements InstanceRun {
     }
     for (const { reject } of this.#pendingSettings.values()) reject(new Error(end.reason))
     this.#pendingSettings.clear()
+    this.tasks?.exited(end.reason, !this.#events.isStoppingForGood?.())
     this.#events.ended(end)
   }
 
@@ -215,6 +221,14 @@ export class ChildRun implements InstanceRun {
       log,
       channel: host.channel,
       serve: (method, params, context, reply) => this.#serve(method, params, context, reply),
+    })
+    this.#taskRelay = new TaskRelay({ clock, link: this.#link, subjects: this.#subjects, silence: this.#silence })
+    this.tasks = new InstanceTasks({
+      clock,
+      host: this.#taskRelay,
+      mask: this.#runSpec.mask,
+      ping: () => this.ping(new AbortController().signal),
+      onStuck: (reason) => this.#events.stuck?.(reason),
     })
     if (this.#isKillRequested) host.kill()
     this.#send(runSpec)
@@ -329,7 +343,8 @@ export class ChildRun implements InstanceRun {
       { hub, clock, link, subjects, silence: this.#silence },
       this.#name ?? this.#runSpec.spec.name,
     )
-    const served = this.#eventRelay.serve(method, params, context, reply)
+    const served =
+      this.#eventRelay.serve(method, params, context, reply) ?? this.#taskRelay?.serve(method, params, reply)
     if (served) return served
     this.#principal ??= this.#ownPrincipal()
     return this.#needs.caller.startOwn(method, params, context, this.#principal, reply)

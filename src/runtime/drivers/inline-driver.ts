@@ -15,6 +15,7 @@ import { isWholeSite, siteOf } from '../../service/definition/site.ts'
 import { sourceOfModule, sourceOfSite } from '../../service/definition/loaded-service.ts'
 import { ServiceLifecycle } from '../../service/service-lifecycle.ts'
 import { syntaxErrorOf } from '../../service/definition/transpile.ts'
+import { InstanceTasks } from '../../service/tasks/instance-tasks.ts'
 import { webOpener } from '../../service/web/open-web.ts'
 import { withinLimit } from '../../service/within-limit.ts'
 import type { DriverNeeds } from './driver-needs.ts'
@@ -62,6 +63,7 @@ class InlineRun implements InstanceRun {
   #instance: ServiceLifecycle | undefined
   #methods: readonly LocalMethod[] = []
 
+  tasks: InstanceTasks | undefined
   readonly pid = undefined
   readonly ports = {}
   /** Always 0, because callers invoke the methods directly. */
@@ -95,8 +97,9 @@ class InlineRun implements InstanceRun {
   }
 
   async idle(): Promise<void> {
+    const tasks = this.tasks?.finish()
     await this.#needs.visitors?.idle(this.#runSpec.id)
-    return this.#needs.dispatch.drain(this.#methods, this.#runSpec.stopTimeoutMs)
+    await Promise.all([this.#needs.dispatch.drain(this.#methods, this.#runSpec.stopTimeoutMs), tasks])
   }
 
   async ping(): Promise<void> {}
@@ -157,6 +160,7 @@ class InlineRun implements InstanceRun {
     const instance = new ServiceLifecycle(
       {
         clock,
+        random: this.#needs.random,
         log: mask?.logger(log) ?? log,
         dispatch: {
           add: (methods) => (this.#methods = [...methods].map((method) => ({ ...method, mask }))),
@@ -171,6 +175,7 @@ class InlineRun implements InstanceRun {
       },
       source.name,
       {
+        nodeId: this.#needs.identity.nodeId,
         isBuiltin: false,
         folder: spec.folder,
         startTimeoutMs,
@@ -181,6 +186,7 @@ class InlineRun implements InstanceRun {
       },
     )
     this.#instance = instance
+    this.tasks = new InstanceTasks({ clock, host: instance.tasks, mask })
     if (signal.aborted) throw signal.reason
     await instance.start(source)
     if (instance.failure !== undefined) throw instance.failure

@@ -13,6 +13,7 @@ import type { MethodCall } from '../../service/sdk/method.ts'
 import type { LocalMethod } from '../../service/calls/dispatch/local-method.ts'
 import type { RunUses } from './use-addresses.ts'
 import type { Settings } from '../../service/child/child-message.ts'
+import type { InstanceTasks } from '../../service/tasks/instance-tasks.ts'
 
 export interface ExecRequest {
   command: string
@@ -73,6 +74,8 @@ export interface RunEvents {
   cutOff?(): void
   /** Whether the run is being stopped, and no other follows it. */
   isStoppingForGood?(): boolean
+  /** Called when a task has ignored its timeout for so long that only a new instance can end it. */
+  stuck?(reason: string): void
   ended(end: RunExit): void
 }
 
@@ -84,6 +87,8 @@ export interface InstanceRun {
   readonly log?: ServiceLog
   /** Set if the run is a container. */
   readonly container?: RunContainer
+  /** Absent for a program, and until the service has been launched. */
+  readonly tasks?: InstanceTasks | undefined
   /** Number of in-flight calls, including open streams. */
   readonly callsInFlight: number
   /** Whether the process is unresponsive because it is busy with a call, and that call has not yet exceeded its method's `timeoutMs`. */
@@ -95,7 +100,7 @@ export interface InstanceRun {
   forward(method: string, params: unknown, call: MethodCall, reply: Reply): void
   /** Opens an HTTP connection to a service that handles requests without a port. */
   openWeb(): Duplex
-  /** Stops delivering events, and resolves when no call or event is in flight. */
+  /** Stops delivering events and tasks, and resolves when no call, event or task is in flight. */
   idle(): Promise<void>
   /**
    * Checks that the process or thread responds.

@@ -5,6 +5,7 @@ import { LOG_LEVELS } from '../../base/logging/log.ts'
 import { isMethodName } from '../../rpc/index.ts'
 import { FORMER_NAMES_MAX } from '../../service/definition/former-names.ts'
 import { METRIC_NAME_CHARACTERS_MAX, METRIC_NAMES_MAX } from '../../service/sdk/service-metrics.ts'
+import { RETRY_POLICY } from '../../service/tasks/attempt-schemas.ts'
 import type { ChildReport } from '../../service/child/child-message.ts'
 
 /**
@@ -47,6 +48,7 @@ const METHOD = z.object({
   rate: z.object({ perMinute: z.number().positive(), burst: z.number().min(1) }).optional(),
   concurrency: z.int().min(1).optional(),
   queue: z.int().min(0).optional(),
+  retry: RETRY_POLICY.optional(),
 })
 
 /** An invalid metric is dropped, and the valid metrics are kept. */

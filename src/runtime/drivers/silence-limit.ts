@@ -19,6 +19,8 @@ export class SilenceLimit {
   readonly #clock: Clock
   #methods: ReadonlyMap<string, LongCalls> = new Map()
   readonly #events: LongCalls = { timeoutMs: EVENT_MS_MAX, running: 0, untilMs: -Infinity }
+  readonly #tasks: LongCalls = { timeoutMs: 0, running: 0, untilMs: -Infinity }
+  #timeoutsMs: ReadonlyMap<string, number> = new Map()
   /** Undefined while no ping is outstanding. */
   #untilMs: number | undefined
 
@@ -32,6 +34,7 @@ export class SilenceLimit {
   }
 
   learn(methods: readonly MethodDescriptor[]): void {
+    this.#timeoutsMs = new Map(methods.map(({ name, timeoutMs }) => [name, timeoutMs]))
     const own = methods.filter(({ hasOwnTimeout }) => hasOwnTimeout)
     this.#methods = new Map(own.map(({ name, timeoutMs }) => [name, { timeoutMs, running: 0, untilMs: -Infinity }]))
   }
@@ -50,6 +53,21 @@ export class SilenceLimit {
   /** Records an event sent to the process. */
   followEvent(): CallFollower {
     return this.#begin(this.#events)
+  }
+
+  /** Records an attempt of a task. Several may block the process in turn, so each one that moves on allows the others their time again. */
+  followTask(method: string): CallFollower {
+    const tasks = this.#tasks
+    const timeoutMs = this.#timeoutsMs.get(method.slice(method.indexOf('/') + 1)) ?? 0
+    const extend = (): void => void (tasks.untilMs = Math.max(tasks.untilMs, this.#clock.nowMs() + timeoutMs))
+    const moved = (): void => {
+      extend()
+      if (this.#untilMs !== undefined) this.#untilMs = Math.max(this.#untilMs, tasks.untilMs)
+    }
+
+    tasks.running++
+    extend()
+    return { moved, ended: () => void (--tasks.running > 0 && moved()) }
   }
 
   #begin(calls: LongCalls): CallFollower {
@@ -75,6 +93,6 @@ export class SilenceLimit {
   }
 
   get #all(): LongCalls[] {
-    return [this.#events, ...this.#methods.values()]
+    return [this.#events, this.#tasks, ...this.#methods.values()]
   }
 }

@@ -5,6 +5,7 @@ import type { MethodMetrics, ServiceDescription, ServiceMetricsSnapshot } from '
 import type { MethodCallers } from '../../service/calls/dispatch/caller-tracker.ts'
 import type { ServiceSpec, ServiceState } from '../service-spec.ts'
 import { stopFirstReason } from '../../service/definition/update-order.ts'
+import type { InstanceTasks } from '../../service/tasks/instance-tasks.ts'
 import { mergedMetrics } from './merged-metrics.ts'
 import type { InstanceRun } from '../drivers/instance-run.ts'
 import type { DataFolder } from './data-folder.ts'
@@ -107,6 +108,11 @@ export class InstancePool implements InstanceOwner {
   /** Returns the run of an instance that is ready, if any. */
   get run(): InstanceRun | undefined {
     return this.#calls.ready[0]?.run
+  }
+
+  /** Returns the instances that take new attempts of tasks. */
+  get taskInstances(): InstanceTasks[] {
+    return this.#calls.ready.flatMap(({ run }) => (run?.tasks?.isOpen ? run.tasks : []))
   }
 
   /** Returns the IDs of the instances that are ready. */

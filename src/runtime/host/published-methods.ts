@@ -6,6 +6,7 @@ import type { LocalMethod } from '../../service/calls/dispatch/local-method.ts'
 import type { MethodDispatcher } from '../../service/calls/dispatch/method-dispatcher.ts'
 import { MethodStats } from '../../service/calls/dispatch/method-stats.ts'
 import { ResultsEpoch } from '../../service/calls/dispatch/result-cache.ts'
+import { createTaskClient } from '../../service/calls/task-client.ts'
 import type { MethodDescriptor, MethodMetrics } from '../../service/definition/descriptor.ts'
 import { namesOf } from '../../service/definition/former-names.ts'
 import { parameterNames } from '../../service/definition/schema-check.ts'
@@ -115,6 +116,7 @@ function placeholderRuntime(name: string): ServiceRuntime {
     name,
     logger: silentLogger,
     proxy: {},
+    tasks: createTaskClient(() => ({})),
     events: { publish: async () => {}, subscribe: () => () => {} },
     metrics: createServiceMetrics(() => 0),
     config: {},

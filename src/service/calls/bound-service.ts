@@ -3,6 +3,7 @@ import type { ServiceEvent, ServiceEvents } from '../sdk/service-events.ts'
 import type { ServiceProxy } from '../sdk/service-proxy.ts'
 import type { ReceivedEvent, ServiceRuntime } from '../sdk/service-runtime.ts'
 import { type CallCause, callContext, currentCause } from './call-context.ts'
+import { createTaskClient } from './task-client.ts'
 
 const USED_AFTER_ITS_CALL =
   'The "service" of a call that has ended was used during another call, so it acted for no end user. If you keep "service" between calls, use the one that each handler receives instead'
@@ -62,6 +63,8 @@ class Binding implements ProxyHandler<ServiceRuntime> {
         return (this.#proxy ??= this.#boundProxy(runtime.proxy))
       case 'events':
         return (this.#events ??= this.#boundEvents(runtime.events))
+      case 'tasks':
+        return createTaskClient(() => this.get(runtime, 'proxy') as ServiceProxy)
       case 'logger':
         return (this.#logger ??= this.#boundLogger(runtime.logger))
       default:

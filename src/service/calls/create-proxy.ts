@@ -1,4 +1,5 @@
 import type { Principal } from '../../base/cluster/identity.ts'
+import { RpcError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../definition/descriptor.ts'
@@ -53,10 +54,20 @@ function serviceHandle(invoke: Invoke, service: string): object {
       const method = `${service}/${name}`
       if (first !== 'later') return (params?: object, options?: CallOptions) => invoke(method, params, options, first)
       // The local node queues the call as a task and retries it until it succeeds.
-      return (params?: object, { delayMs, ...options }: LaterOptions = {}) =>
-        invoke(KEEP_CALL, { method, params, delay_ms: delayMs }, options, 'local')
+      return (params?: object, options?: LaterOptions) => queueTask(invoke, method, params, options ?? {})
     })
   })
+}
+
+async function queueTask(invoke: Invoke, method: string, params: unknown, options: LaterOptions): Promise<unknown> {
+  const { delayMs, id, key, subject, signal, ...others } = options
+  const [unknown] = Object.keys(others)
+  if (unknown !== undefined) {
+    const known = 'Its options are delayMs, id, key, subject and signal. Set retry and timeoutMs on the method'
+    throw new RpcError('P2P_RPC_INVALID_REQUEST', `Cannot queue ${method}: "later" has no option ${unknown}. ${known}`)
+  }
+
+  return invoke(KEEP_CALL, { method, params, delay_ms: delayMs, id, key }, { subject, signal } as CallOptions, 'local')
 }
 
 /** Returns an object whose properties are created on first access. */

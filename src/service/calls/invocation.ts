@@ -9,6 +9,8 @@ import type { MethodGuard } from './dispatch/method-guard.ts'
 import type { PeerShare } from './dispatch/peer-shares.ts'
 import type { MethodCall } from '../sdk/method.ts'
 import type { ServiceRuntime } from '../sdk/service-runtime.ts'
+import type { Task } from '../sdk/task.ts'
+import { NO_TASK } from '../tasks/direct-call.ts'
 
 /** A stream that can be aborted when its call is cancelled. */
 export interface Abortable {
@@ -43,6 +45,9 @@ export class Invocation implements MethodCall, IndexedItem, CallCause {
   share: PeerShare | undefined
   /** Bytes that this call adds to `share`. */
   paramsBytes = 0
+  task: Task = NO_TASK
+  /** Set on a node for an attempt of a task. It runs in place of the method, on the instance that was chosen for the attempt. */
+  runAttempt: ((invocation: Invocation, reply: Reply) => void) | undefined
   readonly #random: Random
   #spanId: string | undefined
   #service: ServiceRuntime | undefined
@@ -167,6 +172,12 @@ export class Invocation implements MethodCall, IndexedItem, CallCause {
     this.#abortReason = reason
     this.reject(reason)
     this.#stream?.abort(reason)
+    this.interrupt(reason)
+  }
+
+  /** Aborts the method's signal and its nested calls, but keeps the call open. */
+  interrupt(reason: Error): void {
+    this.#abortReason ??= reason
     this.#cancellation?.cancel(reason)
     this.#controller?.abort(reason)
   }

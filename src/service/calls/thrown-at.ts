@@ -28,6 +28,12 @@ export function withoutStack(error: unknown): unknown {
   return stripped
 }
 
+/** Gives an error the frames that its span shows. */
+export function withStack<Failure extends P2PError>(error: Failure, frames: string[] | undefined): Failure {
+  if (frames) stacks.set(error, frames)
+  return error
+}
+
 /** Returns the frames that {@link withoutStack} has removed from an error. */
 export function removedStackOf(error: unknown): string[] | undefined {
   return error instanceof P2PError ? stacks.get(error) : undefined

@@ -22,6 +22,7 @@ import { MethodDispatcher } from '../calls/dispatch/method-dispatcher.ts'
 import { locationOf, messageWithLocation } from '../definition/module-loader.ts'
 import type { ServiceSource } from '../definition/loaded-service.ts'
 import { ServiceLifecycle } from '../service-lifecycle.ts'
+import { ChildTasks } from '../tasks/child-tasks.ts'
 import { webOpener } from '../web/open-web.ts'
 import { withinLimit } from '../within-limit.ts'
 import { permissionRemedy } from '../definition/permission-remedy.ts'
@@ -50,6 +51,7 @@ export class ChildRuntime {
   readonly #channel: ChildChannel
   readonly #link: RpcConnection
   readonly #events: ChildEvents
+  readonly #tasks: ChildTasks
   readonly #log: Logger
   #dispatch: MethodDispatcher | undefined
   #request: LoadRequest | undefined
@@ -71,6 +73,7 @@ export class ChildRuntime {
       serve: (method, params, context, reply) => this.#serve(method, params, context, reply),
     })
     this.#events = new ChildEvents({ link: this.#link, clock: needs.clock, random: needs.random, log: this.#log })
+    this.#tasks = new ChildTasks({ link: this.#link, clock: needs.clock, host: () => this.#instance?.tasks })
     // A service never outlives its node, even if the node crashes.
     this.#channel.closed.addEventListener('abort', () => this.#isExiting || needs.exit(1), { once: true })
   }
@@ -192,6 +195,7 @@ export class ChildRuntime {
     return new ServiceLifecycle(
       {
         clock,
+        random,
         log: this.#log,
         dispatch: this.#dispatch as MethodDispatcher,
         createProxy: (_name, runtime) =>
@@ -202,14 +206,15 @@ export class ChildRuntime {
         onInvalidateCache: () => this.#report({ type: 'forget-results' }),
       },
       source.name,
-      { isBuiltin: false, folder, startTimeoutMs, stopTimeoutMs, config, secrets, dataDirectory },
+      { nodeId, isBuiltin: false, folder, startTimeoutMs, stopTimeoutMs, config, secrets, dataDirectory },
     )
   }
 
   /** @throws {RpcError} P2P_RPC_METHOD_NOT_FOUND */
   #serve(method: string, params: RawJson | undefined, context: ReceivedHeader, reply: Reply): ServedCall {
-    const event = this.#events.serve(method, params, context, reply)
-    if (event) return event
+    const served =
+      this.#events.serve(method, params, context, reply) ?? this.#tasks.serve(method, params, context, reply)
+    if (served) return served
     const dispatch = this.#dispatch
     const found = dispatch?.find(method)
     if (!dispatch || !found) throw unknownMethod(method, [], 'this service')

@@ -1,6 +1,7 @@
 import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { Principal, UserRole } from '../../base/cluster/identity.ts'
 import type { CallRequest, CallTarget } from '../../rpc/index.ts'
+import type { RetryPolicy } from '../sdk/task.ts'
 
 /** A validation error in a service's configuration. */
 export interface ServiceConfigIssue {
@@ -41,6 +42,7 @@ export interface MethodDescriptor {
   hasOwnTimeout?: boolean
   /** Whether the method is safe to run twice. If so, a call that fails in transit is retried. */
   isIdempotent?: boolean
+  retry?: RetryPolicy
   /** Rate limit per caller. */
   rate?: { perMinute: number; burst: number }
   /** Maximum number of concurrent calls. `queue` limits the number of waiting calls. */

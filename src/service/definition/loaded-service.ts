@@ -12,6 +12,7 @@ import type { MethodCall, MethodOptions } from '../sdk/method.ts'
 import type { ServiceProxy } from '../sdk/service-proxy.ts'
 import type { ServiceRuntime, SettingsChange } from '../sdk/service-runtime.ts'
 import type { WebHandlers } from '../sdk/web-call.ts'
+import { untilSuspended } from '../tasks/task-context.ts'
 
 /** A method as its author wrote it. */
 export interface LoadedMethod {
@@ -200,7 +201,7 @@ function surround(service: string, methods: LoadedMethod[], aroundCall: AroundCa
       )
     }
     const surrounded: LoadedMethod['invoke'] = (params, call) =>
-      aroundCall({ method: name, params, call }, () => Promise.try(invoke, params, call))
+      aroundCall({ method: name, params, call }, () => untilSuspended(call.task, Promise.try(invoke, params, call)))
     return { name, options, invoke: surrounded }
   })
 }

@@ -3,6 +3,7 @@ import { RpcError } from '../../base/errors.ts'
 import type { MethodDescriptor } from './descriptor.ts'
 import { describeSchema } from './describe-schema.ts'
 import type { MethodOptions } from '../sdk/method.ts'
+import { DELAY_MS_MAX, RETRY_LIMITS } from '../tasks/attempt.ts'
 
 const TIMEOUT_MS = 30_000
 
@@ -37,6 +38,7 @@ export function describeMethod(service: string, name: string, options: LoadedOpt
     cacheTtlMs: options.cacheTtlMs ?? 0,
     ...(options.sharedCache === true && { hasSharedCache: true }),
     ...(rate && { rate }),
+    ...(options.retry && { retry: options.retry }),
     ...(concurrency !== undefined && { concurrency }),
     ...(queue !== undefined && { queue }),
     requiredRole: options.requiredRole ?? 'operator',
@@ -70,6 +72,7 @@ export function checkMethodOptions(method: string, options: MethodOptions): void
   if (!(timeoutMs > 0)) throw loadError(`timeoutMs of ${method} must be greater than 0`)
   if (!(cacheTtlMs >= 0)) throw loadError(`cacheTtlMs of ${method} must not be negative`)
   checkSharedCache(method, options)
+  checkRetry(method, options)
   if (!Array.isArray(callers) || !callers.every((name) => typeof name === 'string' && isServiceName(name))) {
     throw loadError(`the callers option of ${method} must be an array of service names`)
   }
@@ -95,6 +98,21 @@ function checkSharedCache(method: string, { sharedCache = false, cacheTtlMs }: M
   if (typeof sharedCache !== 'boolean') throw loadError(`the sharedCache option of ${method} must be true or false`)
   if (sharedCache && !cacheTtlMs)
     throw loadError(`the sharedCache option of ${method} has no effect without cacheTtlMs`)
+}
+
+function checkRetry(method: string, { retry = {} }: MethodOptions): void {
+  const { attempts = 1, delaysMs = [0], except = [''], ...others } = retry
+  const isList = (list: unknown, isItem: (item: never) => boolean): boolean =>
+    Array.isArray(list) && list.length > 0 && list.length <= RETRY_LIMITS.entries && (list as never[]).every(isItem)
+
+  if (typeof retry !== 'object' || Object.keys(others).length > 0)
+    throw loadError(`the retry option of ${method} must be an object with attempts, delaysMs or except`)
+  if (!(Number.isInteger(attempts) && attempts >= 1 && attempts <= RETRY_LIMITS.attempts))
+    throw loadError(`retry.attempts of ${method} must be a whole number from 1 to ${RETRY_LIMITS.attempts}`)
+  if (!isList(delaysMs, (ms: unknown) => typeof ms === 'number' && ms >= 0 && ms <= DELAY_MS_MAX))
+    throw loadError(`retry.delaysMs of ${method} must list 1 to ${RETRY_LIMITS.entries} pauses of up to 366 days`)
+  if (!isList(except, (reason: unknown) => typeof reason === 'string'))
+    throw loadError(`retry.except of ${method} must list 1 to ${RETRY_LIMITS.entries} reasons of a ServiceError`)
 }
 
 export function loadError(reason: string): RpcError {

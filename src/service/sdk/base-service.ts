@@ -51,6 +51,15 @@ export class BaseService {
     return this.#runtime.events
   }
 
+  get tasks(): ServiceRuntime['tasks'] {
+    return this.#runtime.tasks
+  }
+
+  /** A subclass may use this name for something of its own. Its methods then reach tasks through `call.service.tasks`. */
+  set tasks(value: ServiceRuntime['tasks']) {
+    Object.defineProperty(this, 'tasks', { value, writable: true, enumerable: true, configurable: true })
+  }
+
   get metrics(): ServiceMetrics {
     return this.#runtime.metrics
   }
@@ -122,6 +131,7 @@ function standaloneRuntime(name: string, proxy: ServiceProxy | undefined): Servi
     logger: silentLogger,
     proxy: proxy ?? unconnectedProxy,
     events: unconnectedEvents,
+    tasks: { get: noNode, result: noNode, signal: noNode, cancel: noNode },
     metrics: createServiceMetrics(() => performance.now()),
     config: {},
     secrets: {},
@@ -134,6 +144,10 @@ function standaloneRuntime(name: string, proxy: ServiceProxy | undefined): Servi
 
 /** Without a node, published events are discarded and subscriptions never fire. */
 const unconnectedEvents: ServiceRuntime['events'] = { publish: async () => {}, subscribe: () => () => {} }
+
+function noNode(): Promise<never> {
+  return Promise.reject(new Error('Cannot reach tasks: this service object was not started by a node'))
+}
 
 const unconnectedProxy = new Proxy({} as ServiceProxy, {
   get(_target, service) {

@@ -21,4 +21,5 @@ export type { ServiceEvent, ServiceEvents, SubscribeOptions } from './service-ev
 export type { ServiceMetrics } from './service-metrics.ts'
 export type { CallOptions, LaterOptions, ServiceProxy } from './service-proxy.ts'
 export type { ReceivedEvent, ServiceRuntime, SettingsChange } from './service-runtime.ts'
+export type { RetryPolicy, Task, TaskClient, TaskInfo, TaskState, TaskStep } from './task.ts'
 export type { WebCall, WebHandlers } from './web-call.ts'

@@ -3,6 +3,7 @@ import type { Call } from '../../rpc/index.ts'
 import { SERVICE_METHOD } from './symbols.ts'
 import type { InputOf, OutputOf, Schema } from './schema.ts'
 import type { ServiceRuntime } from './service-runtime.ts'
+import type { RetryPolicy, Task } from './task.ts'
 
 /** The second argument of every method. Provides the caller, deadline and trace of the call, and the service's runtime. */
 export interface MethodCall extends Readonly<Call> {
@@ -15,6 +16,8 @@ export interface MethodCall extends Readonly<Call> {
    * runs later. Once the call has ended, they belong to no call and have no subject, so do not keep it for other calls.
    */
   readonly service: ServiceRuntime
+  /** The task that is running the method, with its steps. They work only if the method was queued with `later`, or by an event. */
+  readonly task: Task
 }
 
 /** Options of a callable method. */
@@ -36,6 +39,8 @@ export interface MethodOptions<
    * goes to one instance of the service. The call is queued as a task and retried until it succeeds.
    */
   on?: string | readonly string[]
+  /** How the method's tasks are retried. It does not apply to direct calls. */
+  retry?: RetryPolicy
   /** The names that the method had before it was renamed. Calls and tasks under these names still reach it. */
   formerNames?: readonly string[]
   /**
@@ -52,7 +57,7 @@ export interface MethodOptions<
   stream?: boolean
   /** Schema that validates each item of a stream. Fields that are not in the schema are not sent. */
   item?: Item
-  /** Maximum run time in milliseconds. For a stream, the maximum idle time between items. Default: 30,000. */
+  /** Maximum run time in milliseconds. For a stream, it limits the time between items, and for a task, between saved steps. Default: 30,000. */
   timeoutMs?: number
   /** Whether the method is safe to run twice. If true, a call that fails in transit is retried, on another instance if possible. */
   idempotent?: boolean

@@ -13,7 +13,7 @@ type Collection = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
 type NotChanged = Plain | ((...args: never) => unknown)
 
 /** The type of `T` after a JSON round trip: a Date becomes a string, and a Map or Set becomes an empty object. */
-type Received<T> = T extends NotChanged
+export type Received<T> = T extends NotChanged
   ? T
   : T extends Date
     ? string

@@ -21,9 +21,13 @@ export interface CallOptions {
 }
 
 /** Options for a `later` call, which is queued as a task and retried until it succeeds. */
-export interface LaterOptions extends Pick<CallOptions, 'subject'> {
+export interface LaterOptions extends Pick<CallOptions, 'subject' | 'signal'> {
   /** Delay in milliseconds before the first attempt. Default: 0. */
   delayMs?: number
+  /** Prevents duplicates: the same ID for the same method gives the same task, for as long as that is kept. */
+  id?: string
+  /** The method's tasks with the same key run one at a time, in the order in which they were queued. */
+  key?: string
 }
 
 /**

@@ -2,6 +2,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { ServiceEvent, ServiceEvents } from './service-events.ts'
 import type { ServiceMetrics } from './service-metrics.ts'
 import type { ServiceProxy } from './service-proxy.ts'
+import type { TaskClient } from './task.ts'
 
 /** The config keys and secret names that were added, changed or removed. */
 export interface SettingsChange {
@@ -23,6 +24,8 @@ export interface ServiceRuntime {
   readonly proxy: ServiceProxy
   /** Publishes events and subscribes to events from other services. */
   readonly events: ServiceEvents<ReceivedEvent>
+  /** Reads, signals and cancels tasks. */
+  readonly tasks: TaskClient
   readonly metrics: ServiceMetrics
   /**
    * The deployment's configuration, merged over the defaults in `manifest.json`. A change normally restarts the service. With `"reload":

@@ -10,11 +10,13 @@ const OPTIONS = [
   'statement_timeout=0',
   'lock_timeout=0',
   'idle_in_transaction_session_timeout=0',
+  'default_transaction_read_only=off',
   'default_transaction_isolation=read\\ committed',
   'jit=off',
 ]
-/** Each takes some of the server's memory. */
-const PREPARED_MAX = 64
+/** Older servers lack some of these, so they are set only where they exist. */
+const LIFT_TIMEOUTS =
+  "SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')"
 const DISK_FULL = '53100'
 const READ_ONLY = '25006'
 
@@ -68,6 +70,7 @@ export class TaskConnection {
     const connection = new TaskConnection(service, client, socket)
     try {
       await client.connect()
+      await client.query(LIFT_TIMEOUTS)
     } catch (error) {
       connection.close()
       throw error
@@ -75,28 +78,27 @@ export class TaskConnection {
     return connection
   }
 
-  /** This is also pg-boss's interface to a database. @throws {StorageError} with the server's error as its cause */
+  /** @throws {StorageError} with the server's error as its cause */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- only the caller knows its statement's columns
-  executeSql<Row>(text: string, values?: unknown[]): Promise<{ rows: Row[] }> {
+  query<Row>(text: string, values?: readonly unknown[], name?: string): Promise<Row[]> {
     return this.#statements.run(async () => {
-      const name = values && this.#nameOf(text)
       try {
-        return (await this.#client.query({ text, ...(name && { name }) }, values)) as unknown as { rows: Row[] }
+        return (await this.#client.query({ text, ...(name && { name }) }, values as unknown[])).rows as Row[]
       } catch (error) {
         throw this.#failure(error)
       }
     })
   }
 
-  close(): void {
-    this.#socket.destroy()
+  /** Like {@link query}, for one of a fixed set of statements. Planning one takes longer than running it. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- as above
+  prepared<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {
+    if (!this.#prepared.has(text)) this.#prepared.set(text, `statement${this.#prepared.size}`)
+    return this.query(text, values, this.#prepared.get(text))
   }
 
-  /** Planning an insert takes longer than running it. The plan of any other statement depends on the length of the queue. */
-  #nameOf(text: string): string | undefined {
-    const isNew = !this.#prepared.has(text) && this.#prepared.size < PREPARED_MAX
-    if (isNew && /^\s*INSERT /.test(text)) this.#prepared.set(text, `insert${this.#prepared.size}`)
-    return this.#prepared.get(text)
+  close(): void {
+    this.#socket.destroy()
   }
 
   #failure(error: unknown): StorageError {

@@ -1,31 +1,19 @@
-import { DatabaseError } from 'pg'
-import { PgBoss } from 'pg-boss'
-import { messageOf } from '../../base/errors.ts'
-import type { Logger } from '../../base/logging/log.ts'
-import type { Clock } from '../../base/time.ts'
+import { DatabaseError, escapeIdentifier } from 'pg'
+import { schemaOf, type TaskStore } from '../store/task-store.ts'
 import { TaskConnection, type TaskServer } from './connection.ts'
-import { JOBS, TASK_DATABASE } from './job-table.ts'
-import { ID_BLOCK, ID_SEQUENCE, PostgresStore } from './postgres-store.ts'
+import { PostgresStore } from './postgres-store.ts'
 
+/** The tasks have a database of their own, so that the app's migration tools, imports and exports do not see them. */
+const TASK_DATABASE = 'p2p_tasks'
 const NO_SUCH_DATABASE = '3D000'
 const NOT_PERMITTED = '42501'
-const DAY_S = 24 * 60 * 60
 
-/** One node has the queue, so pg-boss needs no timers of its own. Its maintenance would also delete tasks that have waited for two weeks. */
-const BOSS_OPTIONS = {
-  supervise: false,
-  schedule: false,
-  registerInstance: false,
-  bamIntervalSeconds: DAY_S,
-  queueCacheIntervalSeconds: DAY_S,
-} as const
+/** A queue grows much faster than autovacuum updates its statistics, so the planner would take it for empty and read all of it. */
+const USE_INDEXES = `
+  SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET plan_cache_mode = force_generic_plan;`
 
-/** Opens the tasks of a project, and creates their database if it is missing. @throws {Error} with the reason */
-export async function openPostgresStore(
-  { clock, log, server }: { clock: Clock; log: Logger; server: TaskServer },
-  project: string,
-  signal: AbortSignal,
-): Promise<PostgresStore> {
+/** Opens the tasks of a project, and creates their tables if they are missing. @throws {Error} with the reason */
+export async function openPostgresStore(server: TaskServer, project: string, signal: AbortSignal): Promise<TaskStore> {
   const connections: TaskConnection[] = []
   const closeAll = (): void => connections.forEach((connection) => connection.close())
   const open = async (database = TASK_DATABASE): Promise<TaskConnection> => {
@@ -35,43 +23,52 @@ export async function openPostgresStore(
     return connection
   }
 
-  let boss: PgBoss | undefined
   signal.addEventListener('abort', closeAll, { once: true })
   try {
-    const running = await open().catch(async (error: unknown) => {
+    const main = await open().catch(async (error: unknown) => {
       if (!(error instanceof DatabaseError) || error.code !== NO_SUCH_DATABASE) throw error
       await createDatabase(await open('postgres'), server)
       return open()
     })
+    const searching = await open()
 
-    boss = new PgBoss({ ...BOSS_OPTIONS, db: running })
-    boss.on('error', (error) => log.debug('pg-boss reported an error', { reason: messageOf(error) }))
-    await boss.start()
-    await running.executeSql(`CREATE SEQUENCE IF NOT EXISTS ${ID_SEQUENCE} INCREMENT BY ${ID_BLOCK}`)
-    // The node that ran these tasks is no longer the primary's, or has restarted.
-    await running.executeSql(`UPDATE ${JOBS} SET state = 'retry' WHERE state = 'active'`)
-
-    const queues = (await boss.getQueues()).map(({ name }) => name)
-    const { own = [], others = [] } = Object.groupBy(queues, (name) =>
-      name.startsWith(`${project}/`) ? 'own' : 'others',
-    )
-    await warnOfForeignTasks(log, running, others)
-
-    const links = { running, adding: await open(), listing: await open() }
-    return new PostgresStore({ clock, boss, links }, { project, queues: own })
+    // With a schema for each project, data that is restored into another project does not run its tasks there.
+    const schema = escapeIdentifier(`p_${project}`)
+    await takeOver(main, project)
+    await main.query(`SET search_path = ${schema}`)
+    await createTables(main, schema)
+    await main.query(USE_INDEXES)
+    await searching.query(`SET search_path = ${schema}`)
+    return new PostgresStore({ main, searching }, { service: server.service, project })
   } catch (error) {
     closeAll()
-    await boss?.stop({ graceful: false }).catch(() => {})
     throw error
   } finally {
     signal.removeEventListener('abort', closeAll)
   }
 }
 
+/** The server may still be running a write of the previous queue, which must not be committed after this one has read the tasks. */
+async function takeOver(connection: TaskConnection, project: string): Promise<void> {
+  const key = 'hashtext($1) & 2147483647'
+  const isHolder = `locktype = 'advisory' AND granted AND objid = ${key} AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
+  await connection.query(`SELECT pg_terminate_backend(pid) FROM pg_locks WHERE ${isHolder}`, [project])
+  await connection.query(`SELECT pg_advisory_lock(${key})`, [project])
+}
+
+/** Creating an index locks its table even if it exists, which would wait for a dump or a vacuum. */
+async function createTables(connection: TaskConnection, schema: string): Promise<void> {
+  const [found] = await connection.query<{ name: string | null }>("SELECT to_regclass('queue')::text AS name")
+  if (found?.name) return
+
+  const tables = schemaOf({ number: 'DOUBLE PRECISION', content: 'TEXT' }).replaceAll(/\bTEXT\b/g, 'TEXT COLLATE "C"')
+  await connection.query(`CREATE SCHEMA IF NOT EXISTS ${schema}; ${tables}`)
+}
+
 async function createDatabase(connection: TaskConnection, { service }: TaskServer): Promise<void> {
   try {
     // The app may have changed the default template, or be connected to it.
-    await connection.executeSql(`CREATE DATABASE ${TASK_DATABASE} TEMPLATE template0 ENCODING 'UTF8'`)
+    await connection.query(`CREATE DATABASE ${TASK_DATABASE} TEMPLATE template0 ENCODING 'UTF8'`)
   } catch (error) {
     const { cause } = error as Error
     if (!(cause instanceof DatabaseError) || cause.code !== NOT_PERMITTED) throw error
@@ -81,12 +78,4 @@ async function createDatabase(connection: TaskConnection, { service }: TaskServe
   } finally {
     connection.close()
   }
-}
-
-async function warnOfForeignTasks(log: Logger, connection: TaskConnection, queues: readonly string[]): Promise<void> {
-  if (queues.length === 0) return
-
-  const query = `SELECT split_part(name, '/', 1) AS project, count(*)::int AS tasks FROM ${JOBS} WHERE name = ANY($1) GROUP BY 1`
-  const { rows } = await connection.executeSql<{ project: string; tasks: number }>(query, [queues])
-  for (const row of rows) log.warning('The data was copied from another project, whose tasks do not run here', row)
 }

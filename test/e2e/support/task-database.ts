@@ -1,7 +1,5 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { silentLogger } from '../../../src/base/logging/log.ts'
-import { systemClock } from '../../../src/platform/index.ts'
 import { openPostgresStore } from '../../../src/tasks/postgres/index.ts'
 import { lonePostgres } from './lone-postgres.ts'
 import type { Cleanup } from './node-process.ts'
@@ -21,7 +19,6 @@ export async function taskDatabase(t: Cleanup, prefix: string) {
       return socket
     },
   }
-  const open = (project: string) =>
-    openPostgresStore({ clock: systemClock, log: silentLogger, server }, project, new AbortController().signal)
+  const open = (project: string) => openPostgresStore(server, project, new AbortController().signal)
   return { ...postgres, open }
 }

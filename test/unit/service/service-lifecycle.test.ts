@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { silentLogger } from '../../../src/base/logging/log.ts'
 import { sourceOfDefinition } from '../../../src/service/definition/loaded-service.ts'
 import { defineService } from '../../../src/service/index.ts'
+import { systemRandom } from '../../../src/platform/index.ts'
 import { ServiceLifecycle } from '../../../src/service/service-lifecycle.ts'
 import { SimulatedClock } from '../../../src/testing/simulated-clock.ts'
 
@@ -12,6 +13,7 @@ test('makes a second stop call wait for the first', async () => {
   const instance = new ServiceLifecycle(
     {
       clock: new SimulatedClock(),
+      random: systemRandom,
       log: silentLogger,
       dispatch: { add: () => {}, remove: () => {}, drain: () => draining.promise },
       createProxy: () => ({}),
@@ -19,7 +21,7 @@ test('makes a second stop call wait for the first', async () => {
       onChange: () => {},
     },
     'shop',
-    { isBuiltin: false, folder: undefined, startTimeoutMs: 1_000, stopTimeoutMs: 1_000 },
+    { nodeId: 'n1', isBuiltin: false, folder: undefined, startTimeoutMs: 1_000, stopTimeoutMs: 1_000 },
   )
   let signal: AbortSignal | undefined
   await instance.start(

@@ -5,7 +5,7 @@ import type { ProjectScope } from '../../../src/base/services/scope.ts'
 import { ServiceScopes } from '../../../src/service/index.ts'
 import { TaskAdmission } from '../../../src/tasks/task-admission.ts'
 
-const ORDER = { method: 'shop-mail/send', params: {}, service: 'shop-web', traceId: 'a'.repeat(32), hops: 0 }
+const ORDER = { method: 'shop-mail/send', service: 'shop-web', traceId: 'a'.repeat(32) }
 
 /** Returns the rule of a node that runs the project `shop` with this ID. */
 function admissionIn(id: string) {
@@ -17,7 +17,7 @@ function admissionIn(id: string) {
   scopes.apply({ scopes: [scope], others: [], services: planned }, () => false)
 
   const admission = new TaskAdmission({
-    membership: { self: () => self, members: () => [self], onChange: () => () => {} },
+    membership: { members: () => [self], onChange: () => () => {} },
     scopes,
   })
   return { admission, scope }
@@ -25,10 +25,10 @@ function admissionIn(id: string) {
 
 test("a task that a disk has kept through its project's deletion does not reach the next project of that name", () => {
   const { admission } = admissionIn('first')
-  const request = admission.prepare(ORDER)
+  const request = admission.prepare(ORDER, 'n1')
 
-  assert.equal(admission.admitFromDisk(request).isToSibling, true)
-  assert.throws(() => admissionIn('second').admission.admitFromDisk(request), {
+  assert.equal(admission.admitTrusted(request).isToSibling, true)
+  assert.throws(() => admissionIn('second').admission.admitTrusted(request), {
     code: 'P2P_RPC_ACCESS_DENIED',
     message: /queued for an earlier project/,
   })
@@ -37,9 +37,9 @@ test("a task that a disk has kept through its project's deletion does not reach 
 test("a row in a project's database cannot call in the name of another service", () => {
   const { admission, scope } = admissionIn('first')
 
-  assert.equal(admission.admitFromDatabase(scope, ORDER).isToSibling, true)
+  assert.equal(admission.admitFromProject(scope, ORDER).isToSibling, true)
   for (const service of ['system', 'bank'])
-    assert.throws(() => admission.admitFromDatabase(scope, { ...ORDER, service, method: `${service}/pay` }), {
+    assert.throws(() => admission.admitFromProject(scope, { ...ORDER, service, method: `${service}/pay` }), {
       code: 'P2P_RPC_ACCESS_DENIED',
     })
 })

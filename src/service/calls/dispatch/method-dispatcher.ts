@@ -6,6 +6,7 @@ import type { Random } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import { RECORD_MS_MAX } from '../routing/resilience.ts'
 import { builtInRefusalOf, type KnownScopes, refusalOf } from './access.ts'
+import { OWN_TASK } from './caller-tracker.ts'
 import { CallerErrorMapper } from './caller-error-mapper.ts'
 import { SwapRemoveList } from '../../../base/binary/swap-remove-list.ts'
 import {
@@ -52,6 +53,13 @@ export interface MethodDispatcherNeeds {
   scopes?: KnownScopes | undefined
   /** Set in a service's process. Its node has already checked the caller, and only the node knows the service's project. */
   isAccessChecked?: true
+}
+
+/** The call that a task makes. `name` may be a former name of its method. */
+interface AttemptedCall {
+  name: string
+  method: LocalMethod
+  origin: ReceivedCall
 }
 
 /** A call to a method with `rate` or `concurrency`. */
@@ -130,7 +138,23 @@ export class MethodDispatcher {
   start(method: LocalMethod, params: unknown, origin: ReceivedCall, reply?: Reply): Invocation {
     const nowMs = this.#needs.clock.nowMs()
     const deadlineMs = Math.min(origin.deadlineMs, nowMs + method.descriptor.timeoutMs)
-    const invocation = new Invocation(method, origin, deadlineMs, nowMs, this.#needs.random, reply)
+    return this.#admit(new Invocation(method, origin, deadlineMs, nowMs, this.#needs.random, reply), params, origin)
+  }
+
+  /** Starts an attempt of a task as a call, with the same access rules, limits, metrics and span. It has no deadline here, and no cache. */
+  startAttempt({ name, method, origin }: AttemptedCall, run: Invocation['runAttempt'], reply: Reply): void {
+    const { clock, random } = this.#needs
+    const isOwn = origin.caller.kind === 'node' && origin.caller.service === method.descriptor.service
+    if (isOwn) method.callers?.noteName(name.slice(name.indexOf('/') + 1), OWN_TASK)
+    if (name !== method.name) this.noteFormerName(name, method, origin)
+
+    const invocation = new Invocation(method, origin, Infinity, clock.nowMs(), random, reply)
+    invocation.runAttempt = run
+    this.#admit(invocation, undefined, origin)
+  }
+
+  #admit(invocation: Invocation, params: unknown, origin: ReceivedCall): Invocation {
+    const { method } = invocation
     if (this.#needs.spans?.wants(origin.traceId, origin.isSampled, method.descriptor.service))
       invocation.isTraced = true
     const peer = peerOf(origin, this.#nodeId)
@@ -174,7 +198,7 @@ export class MethodDispatcher {
   /** Waits up to `limitMs` for calls to these methods to finish, then cancels the rest. */
   async drain(methods: Iterable<LocalMethod>, limitMs: number): Promise<void> {
     const draining = new Set(methods)
-    const open = this.#open.list().filter(({ method }) => draining.has(method))
+    const open = this.#open.list().filter(({ method, runAttempt }) => draining.has(method) && !runAttempt)
     if (open.length === 0) return
     const waiting = new AbortController()
     const limit = delay(this.#needs.clock, limitMs, waiting.signal).catch(() => {})
@@ -265,7 +289,7 @@ export class MethodDispatcher {
       },
       begin: () => {
         const endMs = this.#needs.clock.nowMs() + invocation.method.descriptor.timeoutMs
-        invocation.deadlineMs = Math.min(callerDeadlineMs, endMs)
+        if (!invocation.runAttempt) invocation.deadlineMs = Math.min(callerDeadlineMs, endMs)
         this.#timer.note(invocation.deadlineMs)
         invocation.guard = guard
         this.#serve(invocation, params)
@@ -278,7 +302,11 @@ export class MethodDispatcher {
   /** Runs the call and never throws. The result is awaited only if it is a promise, because most methods return synchronously. */
   #serve(invocation: Invocation, params: unknown): void {
     try {
-      const { method } = invocation
+      const { method, runAttempt } = invocation
+      if (runAttempt) {
+        runAttempt(invocation, this.#replyOf(invocation))
+        return
+      }
       if (method.forward && !this.#isCached(method)) {
         method.forward(params, invocation, this.#replyOf(invocation))
         return

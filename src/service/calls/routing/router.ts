@@ -3,7 +3,7 @@ import { RpcError } from '../../../base/errors.ts'
 import type { NodeId, NodeIdentity } from '../../../base/cluster/identity.ts'
 import type { Membership } from '../../../base/cluster/member.ts'
 import type { PeerChannel, Peers } from '../../../base/cluster/peer.ts'
-import { type Random, randomInt } from '../../../base/random.ts'
+import type { Random } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import type { Gossip } from '../../../network/index.ts'
 import {
@@ -183,11 +183,7 @@ export class Router implements Caller, UnreadCaller {
   }
 
   #isBetterElsewhere(call: RoutedCall, here: LocalMethod): boolean {
-    if (here.isAwaited?.()) return this.#routes.ifAny(call) !== undefined
-    if (!call.request.isSpread) return false
-
-    const others = this.#routes.ifAny(call)?.candidates.length ?? 0
-    return randomInt(this.#needs.random, others + 1) > 0
+    return (here.isAwaited?.() ?? false) && this.#routes.ifAny(call) !== undefined
   }
 
   #isExpectedHere({ method, target, avoidsHere }: RoutedCall): boolean {

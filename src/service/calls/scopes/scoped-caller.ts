@@ -14,6 +14,7 @@ import type { Caller } from '../../definition/descriptor.ts'
 import { KEEP_CALL } from '../create-proxy.ts'
 import type { Router } from '../routing/router.ts'
 import type { UnreadCaller } from '../rpc-endpoint.ts'
+import { USE_TASK } from '../task-client.ts'
 import { isSibling, serviceOf, type ServiceScopes } from './service-scopes.ts'
 
 /** Interval at which a call looks again for a method that a deploy may be about to add. */
@@ -89,8 +90,9 @@ export class ScopedCaller implements Caller, OwnCaller, UnreadCaller {
     const { request } = call
     const caller = request.caller.kind === 'node' ? request.caller.service : undefined
 
-    // The queue admits the method that a task names.
-    if (caller === undefined || (call.method === KEEP_CALL && call.target === 'local')) {
+    // The queue decides which tasks a service may queue and reach.
+    const isForQueue = call.target === 'local' && (call.method === KEEP_CALL || call.method === USE_TASK)
+    if (caller === undefined || isForQueue) {
       router.start(call, reply)
       return
     }

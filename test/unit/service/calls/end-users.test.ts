@@ -125,7 +125,8 @@ class World {
 
   /** Has the real `keep_call`, and runs each task once, without storing it. */
   #system(): ServiceDefinition {
-    const queue = async ({ method: name, params, service, ...cause }: TaskRequest): Promise<string> => {
+    const queue = async ({ method: name, service, ...cause }: TaskRequest, text: string): Promise<string> => {
+      const params = JSON.parse(text)
       const caller: Principal = { kind: 'node', nodeId: 'n1', role: 'worker', service }
       this.#inBackground(turn().then(() => this.node.manager.call(name, params, { ...cause, caller, deadlineMs: 9e4 })))
       return 'n1:1'

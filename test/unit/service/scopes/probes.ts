@@ -3,11 +3,11 @@ import { join } from 'node:path'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
 import { applyScopes } from '../../../../src/deploy/agent/plan-scopes.ts'
 import type { NodePlan } from '../../../../src/deploy/model.ts'
-import { systemFiles, systemRandom } from '../../../../src/platform/index.ts'
+import { systemRandom } from '../../../../src/platform/index.ts'
 import { defineService, method } from '../../../../src/service/index.ts'
 import type { ServiceEvents } from '../../../../src/service/sdk/index.ts'
-import { NodeTasks, TaskDisk, taskMethods } from '../../../../src/tasks/index.ts'
-import { createHandler } from '../../../../src/telemetry/logs/thread/handlers.ts'
+import { NodeTasks, taskMethods } from '../../../../src/tasks/index.ts'
+import { memoryTaskDisk } from '../../../../src/testing/memory-task-disk.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryNetwork } from '../support/memory-peers.ts'
 import { introduce, startNode, type TestNode, turn } from '../support/node.ts'
@@ -61,7 +61,7 @@ export class Probes {
       const node = await startNode({ nodeId, clock, network, servicesDirectory, random: systemRandom })
       applyScopes(node.manager, node.manager.host, plan)
       await node.manager.settled()
-      this.#running.push({ node, tasks: await startTasks(node, join(directory, nodeId)) })
+      this.#running.push({ node, tasks: await startTasks(node) })
     }
     introduce(...this.#running.map(({ node }) => node))
   }
@@ -82,21 +82,12 @@ export class Probes {
   }
 
   async stop(): Promise<void> {
-    for (const { tasks } of this.#running) await tasks.stop()
+    for (const { tasks } of this.#running) await tasks.close()
     for (const { node } of this.#running) await node.manager.stop()
   }
 }
 
-async function startTasks({ clock, manager, membership, identity }: TestNode, directory: string): Promise<NodeTasks> {
-  const handle = createHandler('tasks')
-  const thread = {
-    ask: async (type: string, request: unknown) => handle(type, request) as never,
-    end: async () => void handle('close', null),
-  }
-  const key = async () => new Uint8Array(32)
-  const disk = new TaskDisk({ files: systemFiles, random: systemRandom, openThread: () => thread, key }, directory)
-  await disk.list({}, { limit: 1 })
-
+async function startTasks({ clock, manager, membership, identity }: TestNode): Promise<NodeTasks> {
   const tasks = new NodeTasks(
     {
       clock,
@@ -105,7 +96,8 @@ async function startTasks({ clock, manager, membership, identity }: TestNode, di
       membership,
       calls: manager,
       scopes: manager.scopes,
-      disk,
+      targets: manager.taskTargets,
+      disk: memoryTaskDisk(identity.nodeId),
       openDatabase: () => Promise.reject(new Error('no project has a database')),
       announce: async () => {},
     },

@@ -1,0 +1,21 @@
+import type { CallOptions, ServiceProxy } from '../sdk/service-proxy.ts'
+import type { TaskClient, TaskInfo } from '../sdk/task.ts'
+
+/** Built-in method with which a service reads and controls a task. */
+export const USE_TASK = 'system/use_task'
+
+/** Returns `service.tasks`. Its requests go through the proxy, so they belong to the same call as the proxy's do. */
+export function createTaskClient(proxy: () => ServiceProxy): TaskClient {
+  const use = async (params: object, options?: CallOptions): Promise<unknown> =>
+    proxy()['system'].local.use_task(params, options)
+
+  return {
+    get: (task) => use({ action: 'get', task }) as Promise<TaskInfo>,
+    async result<Result>(task: string, options?: CallOptions) {
+      const { result } = (await use({ action: 'result', task }, options)) as TaskInfo
+      return result as Result
+    },
+    signal: async (task, name, data) => void (await use({ action: 'signal', task, name, data })),
+    cancel: (task) => use({ action: 'cancel', task }) as Promise<boolean>,
+  }
+}

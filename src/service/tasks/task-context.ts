@@ -1,0 +1,361 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { hash } from 'node:crypto'
+import { nextTick } from 'node:process'
+import type { Logger } from '../../base/logging/log.ts'
+import type { Clock } from '../../base/time.ts'
+import type { Received } from '../sdk/service-client.ts'
+import type { Task, TaskStep } from '../sdk/task.ts'
+import {
+  type AttemptEnd,
+  type AttemptLink,
+  type AttemptStart,
+  DELAY_MS_MAX,
+  type HistoryEntry,
+  PROGRESS_BYTES_MAX,
+  type TaskWait,
+  VALUE_BYTES_MAX,
+} from './attempt.ts'
+import { SavedSteps } from './saved-steps.ts'
+import { errorOfStep, misuseError, taskErrorOf } from './task-error.ts'
+import { storedText, storedValue } from './task-value.ts'
+
+/** A wait may have lost a `Promise.race`, while the handler goes on. It then suspends the task only after this long without a step. */
+const OVERTAKEN_MS = 2_000
+const WAITS_MAX = 1_000
+const HANDED_OVER = 'Another instance took the task over at its next step'
+const LATE_STEP =
+  'A task reached a step after it had gone to sleep, so it has not run. While a sleep or waitFor is pending, do all other work inside steps'
+
+/** The step whose function is running. */
+const currentStep = new AsyncLocalStorage<{ context: TaskContext; name: string; hasEnded: boolean }>()
+
+export interface TaskContextNeeds {
+  clock: Clock
+  log: Logger
+  link: AttemptLink
+  /** Called when a step is saved, or has been replayed. */
+  onProgress(): void
+}
+
+/** The `task` of one attempt. It replays saved steps, saves new ones, and decides when the handler is suspended. */
+export class TaskContext implements Task {
+  readonly id: string
+  readonly attempt: number
+  readonly #needs: TaskContextNeeds
+  readonly #start: AttemptStart
+  readonly #startedMs: number
+  #steps: SavedSteps | undefined
+  /** Failed steps. They are saved only if the handler goes on to another step, so that a replay takes the same path. */
+  readonly #failures = new Map<string, { entry: HistoryEntry; error: unknown }>()
+  /** The errors of steps that would fail in the same way on every attempt. */
+  readonly #savedErrors: unknown[] = []
+  readonly #waits: TaskWait[] = []
+  /** The number of steps that are running or being saved. */
+  #busy = 0
+  #saving = 0
+  /** Counts the steps that have begun or ended. */
+  #moves = 0
+  #isOvertaken = false
+  #isHandingOver = false
+  #hasStoppedAtStep = false
+  #hasEnded = false
+  /** Once it is set, every step throws it. */
+  #abortReason: Error | undefined
+  #misuse: Error | undefined
+  #suspendedAs: AttemptEnd | undefined
+  #suspension: PromiseWithResolvers<void> | undefined
+  #onSuspended: (() => void) | undefined
+  #onIdle: (() => void) | undefined
+  #progress: { next: string | undefined; sent: Promise<void> } | undefined
+
+  constructor(needs: TaskContextNeeds, start: AttemptStart) {
+    this.id = start.task
+    this.attempt = start.attempt
+    this.#needs = needs
+    this.#start = start
+    this.#startedMs = needs.clock.nowMs()
+  }
+
+  async step<Value>(written: string, work: (step: TaskStep) => Value): Promise<Received<Awaited<Value>>> {
+    if (this.#hasEnded) return this.#tooLate()
+
+    const { name, saved } = this.#reach('step', written)
+    if (typeof work !== 'function') throw this.#misused(misuseError(`Step "${name}" needs a function to run`))
+    if (saved) return (await this.#replay(saved, saved.value)) as Received<Awaited<Value>>
+    if (this.#isHandingOver) return this.#stopAtStep()
+
+    const text = await this.#whileBusy(async () => {
+      const entry = await this.#run(name, work)
+      await this.#save(entry)
+      return entry.value
+    })
+    return this.#hasStoppedAtStep ? never() : (storedValue(text) as Received<Awaited<Value>>)
+  }
+
+  async sleep(name: string, durationMs: number): Promise<void> {
+    await this.#wait('sleep', name, this.#duration(`The duration of sleep "${name}"`, durationMs))
+  }
+
+  async waitFor<Data>(name: string, options: { timeoutMs?: number } = {}): Promise<Data | undefined> {
+    const { timeoutMs, ...others } = options
+    if (typeof options !== 'object' || Object.keys(others).length > 0)
+      throw this.#misused(misuseError(`waitFor "${name}" has only one option. Write { timeoutMs: MILLISECONDS }`))
+
+    const limitMs = timeoutMs === undefined ? undefined : this.#duration(`timeoutMs of waitFor "${name}"`, timeoutMs)
+    return (await this.#wait('wait', name, limitMs)) as Data | undefined
+  }
+
+  progress(value: unknown): void {
+    const text = storedText('The progress', value ?? null, PROGRESS_BYTES_MAX)
+    if (this.#hasEnded) return
+
+    // One value is on its way at a time, and only the latest of the others follows it.
+    if (this.#progress) this.#progress.next = text
+    else this.#sendProgress(text)
+  }
+
+  /** Whether the handler is waiting for the queue, which must not count towards its timeout. */
+  get isOnlySaving(): boolean {
+    return this.#saving > 0 && this.#saving >= this.#busy
+  }
+
+  /** Resolves when the task is suspended. Whoever asks must then make the method return, because the attempt waits for that. */
+  suspension(): Promise<void> {
+    return (this.#suspension ??= Promise.withResolvers()).promise
+  }
+
+  /** Waits until the method has returned or is suspended, and until its steps are saved. @returns how it ended, unless by itself */
+  async follow(returned: Promise<unknown>): Promise<AttemptEnd | undefined> {
+    await new Promise<unknown>((resolve) => {
+      this.#onSuspended = () => this.#suspension ?? resolve(undefined)
+      returned.then(resolve, resolve)
+    })
+    this.#hasEnded = true
+
+    if (this.#busy > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
+    while (this.#progress) await this.#progress.sent
+    return this.#suspendedAs
+  }
+
+  /** A mistake ends the task even if the handler catches its error. */
+  get misuse(): Error | undefined {
+    return this.#misuse
+  }
+
+  /** Whether the handler has thrown the error of a step that will not run again. */
+  isSavedError(error: unknown): boolean {
+    return this.#savedErrors.includes(error)
+  }
+
+  abort(reason: Error): void {
+    this.#abortReason ??= reason
+  }
+
+  handOver(): void {
+    this.#isHandingOver = true
+  }
+
+  get #history(): SavedSteps {
+    return (this.#steps ??= new SavedSteps(this.#start))
+  }
+
+  /** The time on the queue's clock. */
+  #nowMs(): number {
+    return Math.round(this.#start.nowMs + this.#needs.clock.nowMs() - this.#startedMs)
+  }
+
+  #reach(kind: HistoryEntry['kind'], written: string): ReturnType<SavedSteps['reach']> {
+    if (this.#abortReason) throw this.#abortReason
+
+    return this.#checked(() => {
+      const outer = currentStep.getStore()
+      if (outer?.context === this && !outer.hasEnded)
+        throw misuseError(`"${written}" is inside step "${outer.name}". Steps cannot be nested, so move it out`)
+      if (this.#start.isForeign)
+        throw misuseError(
+          `"${written}" cannot be saved, because another project has queued this task and stores it. Let this method queue a task of its own project, and put the steps there`,
+        )
+
+      const reached = this.#history.reach(kind, written)
+      this.#failures.delete(reached.name)
+      this.#moves++
+      return reached
+    })
+  }
+
+  async #run(name: string, work: (step: TaskStep) => unknown): Promise<HistoryEntry> {
+    const { id } = this
+    const step: TaskStep = {
+      get id() {
+        return `${id}-${hash('sha256', name).slice(0, 16)}`
+      },
+    }
+    const running = { context: this, name, hasEnded: false }
+    const startedMs = this.#nowMs()
+
+    let value: unknown
+    try {
+      value = await currentStep.run(running, work, step)
+    } catch (error) {
+      const entry: HistoryEntry = { kind: 'step', name, startedMs, endedMs: this.#nowMs(), error: taskErrorOf(error) }
+      this.#failures.set(name, { entry, error })
+      this.#history.release(name)
+      throw error
+    } finally {
+      running.hasEnded = true
+    }
+
+    const text = this.#checked(() => storedText(`The value of step "${name}"`, value, VALUE_BYTES_MAX))
+    return { kind: 'step', name, startedMs, endedMs: this.#nowMs(), value: text }
+  }
+
+  async #wait(kind: 'sleep' | 'wait', written: string, limitMs: number | undefined): Promise<unknown> {
+    if (this.#hasEnded) return this.#tooLate()
+
+    const { name, saved } = this.#reach(kind, written)
+    const signal = kind === 'wait' && !saved?.isTimedOut ? this.#history.takeSignal(written) : undefined
+    if (saved) return this.#replay(saved, signal?.value)
+
+    const nowMs = this.#nowMs()
+    const begun = this.#start.waits.find((wait) => wait.name === name)
+    const isOver = (begun?.untilMs ?? Infinity) <= this.#start.nowMs
+    if (signal || isOver) {
+      const isTimedOut = kind === 'wait' && !signal ? true : undefined
+      await this.#whileBusy(() =>
+        this.#save({ kind, name, startedMs: begun?.sinceMs ?? nowMs, endedMs: nowMs, isTimedOut }),
+      )
+      return this.#hasStoppedAtStep ? never() : storedValue(signal?.value)
+    }
+
+    if (this.#waits.length >= WAITS_MAX)
+      throw this.#misused(misuseError(`A task can have at most ${WAITS_MAX} sleeps and waits at the same time`))
+    if (this.#failures.size > 0) await this.#whileBusy(async () => {})
+
+    const untilMs = limitMs === undefined ? undefined : nowMs + limitMs
+    this.#waits.push(begun ?? { name, signal: kind === 'wait' ? written : undefined, sinceMs: nowMs, untilMs })
+    this.#suspendWhenIdle()
+    return never()
+  }
+
+  async #replay({ name, error }: HistoryEntry, value: string | undefined): Promise<unknown> {
+    await this.#history.replay(name)
+    this.#moved()
+    this.#needs.onProgress()
+    if (!error) return storedValue(value)
+
+    const thrown = errorOfStep(error)
+    this.#savedErrors.push(thrown)
+    throw thrown
+  }
+
+  /** Runs `work` after the failures that the handler has caught are saved. */
+  async #whileBusy<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
+    this.#busy++
+    try {
+      if (this.#failures.size > 0) await this.#saveFailures()
+      return this.#hasStoppedAtStep ? undefined : await work()
+    } finally {
+      this.#busy--
+      this.#moved()
+    }
+  }
+
+  async #saveFailures(): Promise<void> {
+    const failures = [...this.#failures.values()]
+    this.#failures.clear()
+
+    for (const { entry, error } of failures) {
+      this.#history.reach('step', entry.name)
+      this.#savedErrors.push(error)
+      await this.#save(entry)
+    }
+  }
+
+  async #save(entry: HistoryEntry): Promise<void> {
+    this.#checked(() => this.#history.count(entry))
+    this.#saving++
+    try {
+      await this.#needs.link.save(entry)
+      this.#needs.onProgress()
+    } catch {
+      // The handler must not take this for a failure of its step.
+      this.#isHandingOver = this.#hasStoppedAtStep = true
+    } finally {
+      this.#saving--
+    }
+  }
+
+  #moved(): void {
+    this.#moves++
+    this.#isOvertaken ||= this.#waits.length > 0
+    if (this.#busy === 0) this.#onIdle?.()
+    this.#suspendWhenIdle()
+  }
+
+  #stopAtStep(): Promise<never> {
+    this.#hasStoppedAtStep = true
+    this.#suspendWhenIdle()
+    return never()
+  }
+
+  #suspendWhenIdle(): void {
+    if (this.#busy > 0 || (this.#waits.length === 0 && !this.#hasStoppedAtStep)) return
+
+    const moves = this.#moves
+    const suspend = (): void => {
+      if (moves !== this.#moves || this.#hasEnded) return
+
+      this.#hasEnded = true
+      this.#suspendedAs = this.#hasStoppedAtStep
+        ? { type: 'interrupted', reason: HANDED_OVER }
+        : { type: 'suspended', waits: this.#waits }
+      this.#suspension?.resolve()
+      this.#onSuspended?.()
+    }
+    if (this.#isOvertaken && !this.#hasStoppedAtStep) this.#needs.clock.after(OVERTAKEN_MS, suspend)
+    // A tick that a promise callback schedules comes after all other promise callbacks, which may begin further steps.
+    else void Promise.resolve().then(() => nextTick(suspend))
+  }
+
+  #tooLate(): Promise<never> {
+    if (this.#suspendedAs?.type === 'suspended') this.#needs.log.error(LATE_STEP, { task: this.id })
+    return never()
+  }
+
+  #duration(what: string, value: unknown): number {
+    if (typeof value === 'number' && value <= DELAY_MS_MAX) return Math.max(0, Math.ceil(value))
+    throw this.#misused(misuseError(`${what} must be a number of milliseconds, up to 366 days`))
+  }
+
+  #checked<Result>(check: () => Result): Result {
+    try {
+      return check()
+    } catch (error) {
+      throw this.#misused(error as Error)
+    }
+  }
+
+  #misused(error: Error): Error {
+    this.#misuse ??= error
+    this.abort(error)
+    return error
+  }
+
+  #sendProgress(text: string | undefined): void {
+    const sendNext = (): void => this.#sendProgress(this.#progress?.next)
+    this.#progress =
+      text === undefined
+        ? undefined
+        : { next: undefined, sent: this.#needs.link.progress(text).then(sendNext, sendNext) }
+  }
+}
+
+/** A suspended handler is abandoned. An error would run its `catch` blocks, which would take the pause for a failure. */
+function never(): Promise<never> {
+  return new Promise(() => {})
+}
+
+/** Returns what a handler returns, or undefined once its task is suspended. This lets `aroundCall` release what it holds. */
+export function untilSuspended(task: Task, returned: Promise<unknown>): Promise<unknown> {
+  return task instanceof TaskContext ? Promise.race([returned, task.suspension()]) : returned
+}

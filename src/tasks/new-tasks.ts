@@ -1,0 +1,187 @@
+import { formatBytes, toHex } from '../base/binary/bytes.ts'
+import type { NodeId } from '../base/cluster/identity.ts'
+import { isOnline, type Membership } from '../base/cluster/member.ts'
+import { codeOf, type ErrorCode, messageOf, RpcError, StorageError } from '../base/errors.ts'
+import type { Random } from '../base/random.ts'
+import type { TaskPlan } from '../base/services/scope.ts'
+import { type Clock, delay } from '../base/time.ts'
+import { newSpanId, parseMethodName } from '../rpc/index.ts'
+import { bytesInMessage, type ServiceScopes, TASK_BYTES_MAX } from '../service/index.ts'
+import type { TaskDestination } from './contract/task-transfer.ts'
+import { sendToOlderNode } from './older-nodes.ts'
+import type { RequestLimit, StoreRequests } from './store-requests.ts'
+import type { TaskAdmission } from './task-admission.ts'
+import { digestOf, type NewTask, type TaskRequest } from './task.ts'
+
+/** How long a request waits for its project's store. This covers a failover, and ends before the caller's own 30 s do. */
+export const STORE_MS_MAX = 25_000
+export const STORE_RETRY_MS = 200
+
+/** The store has refused the request itself, so repeating it is pointless. */
+const FINAL: ReadonlySet<ErrorCode | undefined> = new Set<ErrorCode>([
+  'P2P_RPC_ACCESS_DENIED',
+  'P2P_RPC_INVALID_PARAMS',
+  'P2P_TASK_CONFLICT',
+  'P2P_TASK_FINISHED',
+  'P2P_TASK_INVALID',
+  'P2P_TRANSPORT_TOO_LARGE',
+])
+
+export function isFinal(error: unknown): boolean {
+  return FINAL.has(codeOf(error))
+}
+
+export interface NewTasksNeeds {
+  clock: Clock
+  random: Random
+  membership: Pick<Membership, 'get'>
+  scopes: Pick<ServiceScopes, 'of' | 'tasksOf' | 'onPlan'>
+  admission: TaskAdmission
+  requests: StoreRequests
+}
+
+/** A store as the plan names it. A database has no node while it has no primary. */
+export type PlannedStore = Omit<TaskDestination, 'nodeId'> & { nodeId: NodeId | undefined }
+
+/** Makes the tasks of this node's services, and sends each to its project's store. */
+export class NewTasks {
+  readonly #needs: NewTasksNeeds
+  readonly #nodeId: NodeId
+  /** Makes this process's IDs differ from all others, whatever the fast random generator returns. */
+  readonly #instance: string
+
+  constructor(needs: NewTasksNeeds, nodeId: NodeId) {
+    this.#needs = needs
+    this.#nodeId = nodeId
+    this.#instance = toHex(needs.random.bytes(3))
+  }
+
+  /** Checks a task and gives it its ID. @param params as JSON @throws {RpcError} */
+  make(written: TaskRequest, params: string, delayMs = 0): NewTask {
+    const { clock, random, admission, scopes } = this.#needs
+    if (!parseMethodName(written.method))
+      throw new RpcError(
+        'P2P_RPC_INVALID_PARAMS',
+        'A task needs the names of a service and a method, as in proxy.mail.later.send()',
+      )
+    if (params.length > TASK_BYTES_MAX / 6 && bytesInMessage(params) > TASK_BYTES_MAX) {
+      const message = `The parameters of a task may have up to ${formatBytes(TASK_BYTES_MAX)}. Put large data in a bucket, and pass its name`
+      throw new RpcError('P2P_TRANSPORT_TOO_LARGE', message, { max: TASK_BYTES_MAX })
+    }
+
+    const request = admission.prepare(written, this.#nodeId)
+    const addedMs = clock.wallMs()
+    // An ID that begins with the time is added at the end of the index.
+    const id =
+      request.name === undefined
+        ? Math.floor(addedMs / 1_000).toString(36) + this.#instance + newSpanId(random).slice(0, 12)
+        : digestOf(scopes.of(request.service)?.project, request.projectId, request.method, request.name)
+    return { id, request, params, addedMs, dueMs: addedMs + delayMs }
+  }
+
+  /**
+   * Stores all of the tasks, or none. It never falls back on this node's disk, because a confirmed task must outlive this machine.
+   * @param origin the service that has queued them
+   * @returns their IDs, once they are durable
+   * @throws {P2PError}
+   */
+  async store(origin: string, tasks: NewTask[]): Promise<string[]> {
+    const { clock } = this.#needs
+    const deadlineMs = clock.nowMs() + STORE_MS_MAX
+    const isNamed = tasks.some(({ request }) => (request.name ?? request.key) !== undefined)
+
+    for (let isFirstTry = true; ; isFirstTry = false) {
+      const { nodeId, database } = this.#storeOf(origin, isNamed)
+      try {
+        if (nodeId === undefined) throw new Error('it is not on any node')
+
+        const isInFormer = isNamed && (await this.#offerToFormer(origin, tasks, deadlineMs))
+        return isInFormer
+          ? tasks.map(({ id }) => id)
+          : await this.#send(origin, { nodeId, database }, tasks, { isFirstTry, isNamed, deadlineMs })
+      } catch (error) {
+        if (isFinal(error)) throw error
+
+        const isFull = codeOf(error) === 'P2P_STORAGE_FULL'
+        if (isFull || clock.nowMs() + STORE_RETRY_MS >= deadlineMs)
+          throw unconfirmed({ nodeId, database }, error, isFull)
+      }
+      await delay(clock, STORE_RETRY_MS)
+    }
+  }
+
+  #storeOf(origin: string, isNamed: boolean): PlannedStore {
+    return currentStoreOf(this.#needs.scopes.tasksOf(origin), isNamed) ?? { nodeId: this.#nodeId }
+  }
+
+  async #send(
+    origin: string,
+    to: TaskDestination,
+    tasks: NewTask[],
+    { isFirstTry, isNamed, deadlineMs }: { isFirstTry: boolean; isNamed: boolean; deadlineMs: number },
+  ): Promise<string[]> {
+    const { clock, requests, scopes } = this.#needs
+    let unsubscribe: (() => void) | undefined
+
+    // A primary that has been replaced may never answer.
+    const limit = (): RequestLimit => {
+      const replaced = new AbortController()
+      unsubscribe = scopes.onPlan(() => this.#storeOf(origin, isNamed).nodeId === to.nodeId || replaced.abort())
+      return { timeoutMs: deadlineMs - clock.nowMs(), signal: replaced.signal }
+    }
+
+    try {
+      if (!isNamed && requests.isOlder(to.nodeId)) return await sendToOlderNode(requests, to, tasks, limit())
+
+      await requests.add(
+        to,
+        tasks,
+        { isNew: isFirstTry && tasks.every(({ request }) => request.name === undefined) },
+        limit,
+      )
+      return tasks.map(({ id }) => id)
+    } finally {
+      unsubscribe?.()
+    }
+  }
+
+  /** While tasks are moving, one with the same ID or key may still be in its former store. One that cannot be reached is passed over. */
+  async #offerToFormer(origin: string, tasks: NewTask[], deadlineMs: number): Promise<boolean> {
+    const { clock, membership, requests, scopes } = this.#needs
+    const limit = (): RequestLimit => ({ timeoutMs: deadlineMs - clock.nowMs(), signal: new AbortController().signal })
+
+    for (const { nodeId, database } of formerStoresOf(scopes.tasksOf(origin))) {
+      if (nodeId === undefined || !isOnline(membership.get(nodeId))) continue
+
+      const isAdded = await requests
+        .add({ nodeId, database }, tasks, { isOnlyIfKnown: true }, limit)
+        .catch((error: unknown) => {
+          if (isFinal(error)) throw error
+        })
+      if (isAdded) return true
+    }
+    return false
+  }
+}
+
+/** Returns undefined if a node keeps such a task on its own disk. @param isNamed whether it has an `id` or a `key` */
+export function currentStoreOf({ taskDatabases, taskNodes }: TaskPlan, isNamed: boolean): PlannedStore | undefined {
+  const database = taskDatabases?.find(({ isFormer }) => !isFormer)
+  if (database) return { nodeId: database.nodeId, database: database.service }
+
+  const node = isNamed ? taskNodes?.find(({ isFormer }) => !isFormer) : undefined
+  return node && { nodeId: node.nodeId }
+}
+
+function formerStoresOf({ taskDatabases = [], taskNodes = [] }: TaskPlan): PlannedStore[] {
+  return [
+    ...taskDatabases.flatMap(({ service, nodeId, isFormer }) => (isFormer ? { nodeId, database: service } : [])),
+    ...taskNodes.flatMap(({ nodeId, isFormer }) => (isFormer ? { nodeId } : [])),
+  ]
+}
+
+function unconfirmed({ nodeId, database }: PlannedStore, cause: unknown, isFull: boolean): StorageError {
+  const name = database ?? nodeId
+  const message = `The task was not confirmed by ${database === undefined ? 'the node' : 'the database'} ${name}: ${messageOf(cause)}. See: p2p why ${name}`
+  return new StorageError(isFull ? 'P2P_STORAGE_FULL' : 'P2P_STORAGE_UNAVAILABLE', message, { service: database })
+}

@@ -32,7 +32,7 @@ import { DataUsers } from './data-users.ts'
 import { type AgentArtifacts, loadSecrets, specOf, type SpecNeeds } from './deployment-spec.ts'
 import { NodeUnusedData } from './node-unused-data.ts'
 import { NodeLeases } from './node-leases.ts'
-import { applyScopes, foldersReport, messagingReport } from './plan-scopes.ts'
+import { applyScopes, foldersReport, loadScopes, messagingReport } from './plan-scopes.ts'
 import { Prefetcher } from './prefetcher.ts'
 import { RecentCallers } from './recent-callers.ts'
 import { ReleaseCommandRunner } from './release-command-runner.ts'
@@ -334,6 +334,7 @@ export class DeployAgent implements Component {
     await this.#tasks.load()
     await this.#state.load()
     this.#plan.load()
+    if (this.#needs.messaging) loadScopes(this.#needs.messaging, this.#plan.value)
     const planned = this.#plan.value?.assignments.map(({ service }) => service) ?? []
     // A failure to list them is logged by the first scan for unused data.
     for (const service of new Set([...planned, ...(await this.#needs.data.services().catch(() => []))])) {

@@ -7,6 +7,15 @@ type Messaging = Pick<ServiceManager, 'scopes' | 'eventMethodsOf'>
 
 /** Gives the node's services the scopes in its plan. Call it before any of them starts. */
 export function applyScopes({ scopes }: Messaging, host: ServiceHost, plan: NodePlan | undefined): void {
+  scopes.apply(plannedScopes(plan), (service) => host.stateOf(service) !== undefined)
+}
+
+/** Call it with the stored plan, before the services in the node's services directory start. */
+export function loadScopes({ scopes }: Messaging, plan: NodePlan | undefined): void {
+  scopes.load(plannedScopes(plan), () => false)
+}
+
+function plannedScopes(plan: NodePlan | undefined): Parameters<Messaging['scopes']['load']>[0] {
   const planned = plan?.scopes ?? []
   const deployments = plan?.assignments.map(({ deployment }) => deployment) ?? []
 
@@ -16,10 +25,12 @@ export function applyScopes({ scopes }: Messaging, host: ServiceHost, plan: Node
     return { project, id: '', isPreview: true, isConfined: true, services, keys: {} }
   })
 
-  scopes.apply(
-    { scopes: [...planned, ...previews], others: plan?.otherScopes ?? [], tasks: plan?.tasks, services: deployments },
-    (service) => host.stateOf(service) !== undefined,
-  )
+  return {
+    scopes: [...planned, ...previews],
+    others: plan?.otherScopes ?? [],
+    tasks: plan?.tasks,
+    services: deployments,
+  }
 }
 
 export function messagingReport(messaging: Messaging, service: string): Pick<AssignmentReport, 'eventMethods'> {

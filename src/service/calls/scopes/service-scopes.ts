@@ -33,7 +33,14 @@ export class ServiceScopes {
   #outside: TaskPlan = {}
 
   /** @param isRunning whether a service is still on this node. One that has left the plan keeps its scope until it has stopped */
-  apply({ scopes, others, tasks = {}, services }: PlannedScopes, isRunning: (service: string) => boolean): void {
+  apply(planned: PlannedScopes, isRunning: (service: string) => boolean): void {
+    this.load(planned, isRunning)
+    this.#applied.resolve()
+    this.#planListeners.emit()
+  }
+
+  /** Like {@link apply}, but notifies nobody. A service in the services directory can publish before the node applies its stored plan. */
+  load({ scopes, others, tasks = {}, services }: PlannedScopes, isRunning: (service: string) => boolean): void {
     this.#outside = tasks
     this.#projects = new Map(scopes.map((scope) => [scope.project, scope]))
     this.#others = new Map(others.flatMap((other) => other.services.map((service) => [service, other])))
@@ -44,9 +51,6 @@ export class ServiceScopes {
       if (scope) this.#byService.set(service, scope)
       else this.#byService.delete(service)
     }
-
-    this.#applied.resolve()
-    this.#planListeners.emit()
   }
 
   /** Resolves once the node has applied its first plan, or found that it has none. */

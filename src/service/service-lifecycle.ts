@@ -15,7 +15,7 @@ import { withEventServices } from './calls/bound-service.ts'
 import { callContext } from './calls/call-context.ts'
 import type { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
 import type { LocalMethod } from './calls/dispatch/local-method.ts'
-import { checkFormerNames } from './definition/former-names.ts'
+import { checkFormerNames, namesOf } from './definition/former-names.ts'
 import { describeMethod } from './definition/method-descriptor.ts'
 import { ResultsEpoch } from './calls/dispatch/result-cache.ts'
 import { MethodStats } from './calls/dispatch/method-stats.ts'
@@ -106,7 +106,11 @@ export class ServiceLifecycle {
     )
     this.#results = new ResultsEpoch(needs.clock)
     this.#events = needs.createEvents(name)
-    const find = (method: string): LocalMethod | undefined => this.#methods.find((each) => each.name === method)
+    const find = (method: string): LocalMethod | undefined =>
+      this.#methods.find((each) => each.name === method) ??
+      this.#methods.find(({ descriptor }) =>
+        namesOf(descriptor).some((each) => formatMethodName(name, each) === method),
+      )
     this.tasks = new TaskHost({ ...needs, find }, options.nodeId)
     this.#settings = { config: options.config ?? {}, secrets: options.secrets ?? {} }
     const settings = (): Settings => this.#settings

@@ -1,7 +1,7 @@
 import type { NodeId } from '../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../base/cluster/member.ts'
 import { RpcError } from '../base/errors.ts'
-import type { ProjectScope } from '../base/services/scope.ts'
+import type { EventMethod, ProjectScope } from '../base/services/scope.ts'
 import { isSibling, serviceOf, type ServiceScopes } from '../service/index.ts'
 import type { TaskRights } from './queue/task-starter.ts'
 import type { TaskRequest } from './task.ts'
@@ -65,7 +65,7 @@ export class TaskAdmission {
     if (isForeign) this.#requireSameTarget(request)
 
     if (scope.services.includes(service)) this.#needs.scopes.requireAllowed(scope, service, method)
-    else if (service !== target || !scope.eventMethods?.some((each) => each.method === method))
+    else if (service !== target || !scope.eventMethods?.some((each) => isNamed(each, method)))
       throw denial(method, `${service} does not belong to ${scope.project}, and the method does not get its events`)
 
     return { isToSibling: isSibling(scope, service, target), isForeign, projectId: scope.id }
@@ -94,4 +94,8 @@ export class TaskAdmission {
 
 function denial(method: string, reason: string): RpcError {
   return new RpcError('P2P_RPC_ACCESS_DENIED', `The task may not call ${method}: ${reason}`, { method })
+}
+
+function isNamed({ method, formerNames = [] }: EventMethod, name: string): boolean {
+  return method === name || formerNames.some((former) => `${serviceOf(method)}/${former}` === name)
 }

@@ -36,7 +36,7 @@ export interface EventMethod {
   pattern: string
   /** As `service/method`. */
   method: string
-  /** The method's former names, without the service. Only reports have them. */
+  /** The method's former names, without the service. Stored events may still have them. */
   formerNames?: readonly string[] | undefined
   /** Set if a grant lets only some services of the publishing project invoke it. */
   publishers?: readonly string[]

@@ -94,9 +94,9 @@ function nextEventMethods(
   // A node must not have other services' methods called.
   const own = all.filter(({ method }) => method.startsWith(`${service}/`))
   const unique = new Map(
-    own.map(({ method: name, pattern }): [string, EventMethod] => {
+    own.map(({ method: name, pattern, formerNames }): [string, EventMethod] => {
       const method = sharedName(service, name, own)
-      return [`${method} ${pattern}`, { pattern, method }]
+      return [`${method} ${pattern}`, { pattern, method, ...(method === name && formerNames && { formerNames }) }]
     }),
   )
   const methods = [...unique.keys()].sort().flatMap((key) => unique.get(key) ?? [])

@@ -71,7 +71,7 @@ export async function drainStoredTasks(
     const found = await unfinishedOf(needs, service, changes)
 
     // Only a complete list shows that a task is gone.
-    if (found && found.listed.length + found.deadLettered >= found.count) {
+    if (found?.isComplete) {
       // The check of the deploy refuses the others, and a user may have approved that.
       const soonMs = clock.wallMs() + 2 * DRAIN_MS_MAX
       const ids = new Set(found.listed.flatMap(({ id, dueAtMs }) => (dueAtMs <= soonMs ? id : [])))
@@ -96,11 +96,12 @@ async function unfinishedOf(
   const names = changes.flatMap((change) => change.names)
   const lists = tasks ? await Promise.all(names.map((name) => tasks.unfinishedFor(`${service}/${name}`))) : []
 
-  const sum: UnfinishedTasks = { count: 0, deadLettered: 0, listed: [] }
+  const sum: UnfinishedTasks = { count: 0, deadLettered: 0, listed: [], isComplete: true }
   for (const list of lists) {
     if (!list) return undefined
     sum.count += list.count
     sum.deadLettered += list.deadLettered
+    sum.isComplete &&= list.isComplete
     sum.listed.push(...list.listed)
   }
   return sum

@@ -149,7 +149,9 @@ class EventShop extends Shop {
   #unfinished(fullName: string): UnfinishedTasks | undefined {
     const own = this.tasks.filter(({ method }) => `${SUBSCRIBER}/${method}` === fullName)
     const listed = own.filter(({ isDead }) => !isDead)
-    return this.areTasksKnown ? { count: own.length, deadLettered: own.length - listed.length, listed } : undefined
+    return this.areTasksKnown
+      ? { count: own.length, deadLettered: own.length - listed.length, listed, isComplete: true }
+      : undefined
   }
 }
 

@@ -1,5 +1,6 @@
 import type { NodeId } from '../base/cluster/identity.ts'
 import { StorageError } from '../base/errors.ts'
+import { SHARED_TASK_DATABASE } from '../base/services/databases.ts'
 import type { ProjectScope } from '../base/services/scope.ts'
 import type { ServiceScopes } from '../service/index.ts'
 import { QueueKeeper, type QueueKeeperNeeds } from './queue/queue-keeper.ts'
@@ -18,10 +19,10 @@ export interface TaskDisk {
 }
 
 export interface NodeQueuesNeeds extends Pick<QueueKeeperNeeds, 'clock' | 'random' | 'log' | 'membership' | 'started'> {
-  scopes: Pick<ServiceScopes, 'projects'>
+  scopes: Pick<ServiceScopes, 'projects' | 'tasksOf'>
   admission: TaskAdmission
   disk: TaskDisk
-  /** Opens the tasks of a project in a database that runs on this node. */
+  /** Opens the tasks of a project in a database that runs on this node. In the cluster's own, the service's name stands for all projects. */
   openDatabase(service: string, project: string, signal: AbortSignal): Promise<TaskStore>
   send(nodeId: NodeId, order: RunOrder): Promise<RunAnswer>
 }
@@ -29,10 +30,8 @@ export interface NodeQueuesNeeds extends Pick<QueueKeeperNeeds, 'clock' | 'rando
 export interface OpenDatabase {
   readonly service: string
   readonly keeper: QueueKeeper
-  /** Whether it is the cluster's own. Any other can be written to by its project. */
-  readonly isShared: boolean
-  /** The latest scope of its project. */
-  scope: ProjectScope
+  /** The latest scope of its project, which can write to it. Undefined for the cluster's own. */
+  scope: ProjectScope | undefined
 }
 
 /** The queues of a node: that of its disk, and those of the databases whose primary it has. */
@@ -92,18 +91,21 @@ export class NodeQueues {
 
   /** Opens the databases that the plan gives this node, and closes the others. */
   followPlan(): void {
-    const planned = new Map<string, Pick<OpenDatabase, 'scope' | 'isShared'>>()
-    for (const scope of this.#needs.scopes.projects().values())
-      for (const { service, nodeId, isShared = false } of scope.taskDatabases ?? [])
-        if (nodeId === this.#nodeId && scope.services.includes(service)) planned.set(service, { scope, isShared })
+    const { scopes } = this.#needs
+    const planned = new Map<string, ProjectScope | undefined>()
+    for (const { service, nodeId, isShared } of scopes.tasksOf(SHARED_TASK_DATABASE).taskDatabases ?? [])
+      if (nodeId === this.#nodeId && isShared) planned.set(service, undefined)
+    for (const scope of scopes.projects().values())
+      for (const { service, nodeId } of scope.taskDatabases ?? [])
+        if (nodeId === this.#nodeId && scope.services.includes(service)) planned.set(service, scope)
 
     for (const { service, scope } of this.#databases.values())
-      if (planned.get(service)?.scope.project !== scope.project) this.#close(service)
+      if (!planned.has(service) || planned.get(service)?.project !== scope?.project) this.#close(service)
 
-    for (const [service, { scope, isShared }] of planned) {
+    for (const [service, scope] of planned) {
       const open = this.#databases.get(service)
       if (open) open.scope = scope
-      else this.#open(service, scope, isShared)
+      else this.#open(service, scope)
     }
   }
 
@@ -121,19 +123,20 @@ export class NodeQueues {
     return (this.#disk ??= new QueueKeeper({ ...this.#needs, ...own }, this.#nodeId))
   }
 
-  #open(service: string, scope: ProjectScope, isShared: boolean): void {
+  #open(service: string, scope: ProjectScope | undefined): void {
     const { admission, openDatabase, send } = this.#needs
     const keeper: QueueKeeper = new QueueKeeper(
       {
         ...this.#needs,
-        open: (signal) => openDatabase(service, scope.project, signal),
-        admit: isShared ? admission.admitTrusted : (request) => admission.admitFromProject(open.scope, request),
+        open: (signal) => openDatabase(service, scope?.project ?? service, signal),
+        admit: (request) =>
+          open.scope ? admission.admitFromProject(open.scope, request) : admission.admitTrusted(request),
         send: (nodeId, order) => send(nodeId, { database: service, ...order }),
         bytesMax: Infinity,
       },
       service,
     )
-    const open: OpenDatabase = { service, keeper, isShared, scope }
+    const open: OpenDatabase = { service, keeper, scope }
     this.#databases.set(service, open)
   }
 

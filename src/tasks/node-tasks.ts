@@ -1,5 +1,6 @@
 import type { NodeId, NodeIdentity } from '../base/cluster/identity.ts'
 import type { Component } from '../base/component.ts'
+import type { ProjectScope } from '../base/services/scope.ts'
 import { isReservedName } from '../base/services/service-name.ts'
 import { waitAtMost } from '../base/time.ts'
 import { type PublishedEvent, serviceOf, type ServiceScopes } from '../service/index.ts'
@@ -140,11 +141,11 @@ export class NodeTasks implements Component {
     const queue = await this.queues.existing(database)
     if (!queue || (to.nodeId === this.#nodeId && to.database === database)) return 0
 
-    const source = this.queues.database(database)
+    const owner = this.queues.database(database)?.scope
     const mover: TaskMover = {
       requestOf: ({ request }) => {
         if (!request || isReservedName(request.service)) return undefined
-        if (source && !source.isShared) return this.#leavingProject(source, request)
+        if (owner) return this.#leavingProject(owner, request)
         // A project must not get the tasks of a deleted one.
         return project && (request.projectId ?? project.id) !== project.id ? undefined : request
       },
@@ -162,7 +163,7 @@ export class NodeTasks implements Component {
       return request.targetId !== undefined && request.targetId !== successorId
     }
 
-    const others = this.queues.databases().filter(({ scope }) => scope.id !== successorId)
+    const others = this.queues.databases().filter(({ scope }) => !scope || scope.id !== successorId)
     let count = 0
     for (const queue of [await this.queues.existing(undefined), ...others.map(({ keeper }) => keeper.queue)])
       if (queue) count += await eraseTasks(queue, { origins: services, targets: services }, isObsolete, signal)
@@ -189,7 +190,7 @@ export class NodeTasks implements Component {
   }
 
   /** The other stores trust their tasks, so one that the project's rule refuses stays where it is. */
-  #leavingProject({ scope }: OpenDatabase, request: TaskRequest): TaskRequest | undefined {
+  #leavingProject(scope: ProjectScope, request: TaskRequest): TaskRequest | undefined {
     try {
       const { isToSibling } = this.#admission.admitFromProject(scope, request)
       const targetId = scope.services.includes(serviceOf(request.method)) ? scope.id : request.targetId
@@ -214,15 +215,11 @@ export class NodeTasks implements Component {
   }
 }
 
-function holdingsOf({
-  service,
-  keeper: { queue, problem },
-  isShared,
-}: OpenDatabase): TaskHoldings['databases'][number] {
+function holdingsOf({ service, keeper: { queue, problem }, scope }: OpenDatabase): TaskHoldings['databases'][number] {
   if (!queue) return { service, problem }
 
   const origins = originCounts(queue)
   const count = origins.reduce((sum, each) => sum + each.count, 0)
   const finished = origins.reduce((sum, each) => sum + (each.finished ?? 0), 0)
-  return { service, count, finished, ...(isShared && { origins }) }
+  return { service, count, finished, ...(!scope && { origins }) }
 }

@@ -26,8 +26,8 @@ import { brokenUrlWarnings } from './url-secrets.ts'
 import { homeWarnings } from './home-warnings.ts'
 import { type EmptyStart, onceOnly, withEmptyStart, withOnlyBackups } from './volume-checks.ts'
 import type { ProjectMembers } from '../../base/services/project-index.ts'
-import { type TaskChange, taskChanges } from '../plan/compatibility/task-changes.ts'
-import { type TaskUse, taskVerdict } from '../plan/compatibility/task-verdict.ts'
+import { type BrokenMethod, taskChanges } from '../plan/compatibility/task-changes.ts'
+import { type TaskEvidence, taskVerdict } from '../plan/compatibility/task-verdict.ts'
 import { countStoredTasks, type WaitingTasksNeeds } from './scopes/waiting-tasks.ts'
 import { isPlacedAlike } from '../plan/placement-cache.ts'
 
@@ -61,7 +61,7 @@ export type BundleContracts = ReadonlyMap<ArtifactDigest, ContractOfBundle>
 export interface Gathered {
   contracts: BundleContracts
   /** The tasks of the methods that the request would break. */
-  storedTasks: TaskUse['stored']
+  storedTasks: TaskEvidence['stored']
 }
 
 /** Computes the effect of a request on the current cluster, and any reasons to reject it. Has no side effects. */
@@ -92,7 +92,7 @@ export class DeploymentPreview {
   }
 
   /** Returns the changes in a request after which stored tasks may no longer run. */
-  taskChangesOf({ service, artifact }: DeployRequest, contracts: BundleContracts): TaskChange[] {
+  taskChangesOf({ service, artifact }: DeployRequest, contracts: BundleContracts): BrokenMethod[] {
     const current = this.#needs.state.deployment(service)?.artifact
     if (current === undefined || artifact === undefined || artifact === current) return []
 
@@ -178,7 +178,7 @@ export class DeploymentPreview {
     }
   }
 
-  #taskUse({ service, changedBefore = [], rollback }: DeployRequest, stored: TaskUse['stored']): TaskUse {
+  #taskUse({ service, changedBefore = [], rollback }: DeployRequest, stored: TaskEvidence['stored']): TaskEvidence {
     const { callers } = this.#needs
     return {
       stored,

@@ -16,7 +16,7 @@ import type { UseContext } from './use-checks.ts'
 import type { GroupCheck, VolumeContext } from './volume-checks.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { PlanReport } from '../model.ts'
-import type { TaskUse } from '../plan/compatibility/task-verdict.ts'
+import type { TaskEvidence } from '../plan/compatibility/task-verdict.ts'
 import type { LostDataAdvice } from '../plan/data-problem.ts'
 import type { DeploymentFeature, Remarks } from './deployment-features.ts'
 import type { checkClusterSecrets } from './cluster-secrets.ts'
@@ -52,7 +52,7 @@ export interface PreparationInput {
   contracts: { before: ContractOfBundle | undefined; after: ContractOfBundle | undefined }
   /** Returns a method's recent callers, as service names, `program:<name>` or `person:<name>`. */
   callersOf: (method: string) => readonly string[]
-  taskUse?: TaskUse
+  taskUse?: TaskEvidence
   /** Returns a secret's latest version, or undefined if it does not exist. */
   secretVersion: (name: string) => number | undefined
   isReserved: (service: string) => boolean

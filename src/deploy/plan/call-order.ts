@@ -1,7 +1,7 @@
 import type { JsonSchema, MethodDescriptor } from '../../service/index.ts'
 import { isSameJson } from './compatibility/accepts.ts'
 import { incompatibilities, methodNamed } from './compatibility/incompatibilities.ts'
-import { type TaskChange, taskChanges } from './compatibility/task-changes.ts'
+import { type BrokenMethod, taskChanges } from './compatibility/task-changes.ts'
 
 /*
  * Orders the rollouts of services that call each other, so that no call meets an instance that lacks what it needs. A service that gains a
@@ -99,7 +99,7 @@ function eventCandidates({ service, before, after }: ChangedContract, input: Cal
     return others.flatMap((other) => (publishers.includes(other) ? publisherFirst(other, RANK.events) : []))
   }
 
-  const publishersOf = ({ names }: TaskChange): { publishers: string[]; isSeen: boolean } => {
+  const publishersOf = ({ names }: BrokenMethod): { publishers: string[]; isSeen: boolean } => {
     const seen = names.flatMap((name) => input.publishersOf(service, name))
     return { publishers: others.filter((other) => seen.length === 0 || seen.includes(other)), isSeen: seen.length > 0 }
   }
@@ -116,7 +116,7 @@ function eventCandidates({ service, before, after }: ChangedContract, input: Cal
   ]
 }
 
-function narrowedHandlers(before: readonly MethodDescriptor[], after: readonly MethodDescriptor[]): TaskChange[] {
+function narrowedHandlers(before: readonly MethodDescriptor[], after: readonly MethodDescriptor[]): BrokenMethod[] {
   return taskChanges(before, after).filter(({ kind, topics }) => kind === 'narrowed' && topics.length > 0)
 }
 

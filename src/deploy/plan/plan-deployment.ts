@@ -14,8 +14,8 @@ import {
   type MethodChange,
   NO_LONGER_PUBLIC,
 } from './compatibility/incompatibilities.ts'
-import { type TaskChange, taskChanges } from './compatibility/task-changes.ts'
-import { type TaskUse, type TaskVerdict, taskVerdict } from './compatibility/task-verdict.ts'
+import { type BrokenMethod, taskChanges } from './compatibility/task-changes.ts'
+import { type TaskEvidence, type TaskVerdict, taskVerdict } from './compatibility/task-verdict.ts'
 import { scheduleProblem } from '../../base/text/cron.ts'
 import { startOrder, neededBy } from './dependencies.ts'
 import { diffDeployments } from './diff-deployments.ts'
@@ -49,7 +49,7 @@ export interface PlanDeploymentInput {
   /** The calls that end with the same change, and so cannot break. */
   endingCalls?: DeployRequest['endingCalls']
   /** Absent if the service has no tasks. */
-  taskUse?: TaskUse | undefined
+  taskUse?: TaskEvidence | undefined
   /** If true, refusals that can be overridden become warnings. */
   force: boolean
 }
@@ -117,7 +117,7 @@ export function planDeployment(input: PlanDeploymentInput): DeployPlan {
 }
 
 /** Returns a verdict on each change that affects tasks or events. */
-function taskVerdicts({ next, methods, taskUse }: PlanDeploymentInput): (TaskVerdict & TaskChange)[] {
+function taskVerdicts({ next, methods, taskUse }: PlanDeploymentInput): (TaskVerdict & BrokenMethod)[] {
   if (!taskUse || !methods.before || !methods.after) return []
   return taskChanges(methods.before, methods.after)
     .map((change) => ({ ...change, ...taskVerdict(next.service, change, taskUse) }))

@@ -2,8 +2,8 @@ import type { NodeId } from '../../../base/cluster/identity.ts'
 import { plural } from '../../../base/text/plural.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import type { UnfinishedTasks } from '../../../tasks/contract/unfinished-tasks.ts'
-import type { TaskChange } from '../../plan/compatibility/task-changes.ts'
-import type { StoredTasks, TaskUse } from '../../plan/compatibility/task-verdict.ts'
+import type { BrokenMethod } from '../../plan/compatibility/task-changes.ts'
+import type { StoredTasks, TaskEvidence } from '../../plan/compatibility/task-verdict.ts'
 
 /* Counts the tasks that a change would break, and waits for them. */
 
@@ -43,8 +43,8 @@ export async function waitingTasksWarning(tasks: TaskCounts | undefined, service
 export async function countStoredTasks(
   needs: WaitingTasksNeeds,
   service: string,
-  changes: readonly TaskChange[],
-): Promise<TaskUse['stored']> {
+  changes: readonly BrokenMethod[],
+): Promise<TaskEvidence['stored']> {
   const counted = changes.map(async (change, index): Promise<[string, StoredTasks | 'unknown']> => {
     const found = index < METHODS_COUNTED_MAX ? await unfinishedOf(needs, service, [change]) : undefined
     return [change.method, found ? { count: found.count, lasting: lastingOf(needs, found) } : 'unknown']
@@ -59,7 +59,7 @@ export async function countStoredTasks(
 export async function drainStoredTasks(
   needs: WaitingTasksNeeds,
   service: string,
-  changes: readonly TaskChange[],
+  changes: readonly BrokenMethod[],
   { signal, report }: { signal: AbortSignal; report: (message: string) => void },
 ): Promise<string | undefined> {
   const { clock } = needs
@@ -91,7 +91,7 @@ export async function drainStoredTasks(
 async function unfinishedOf(
   { tasks }: WaitingTasksNeeds,
   service: string,
-  changes: readonly TaskChange[],
+  changes: readonly BrokenMethod[],
 ): Promise<UnfinishedTasks | undefined> {
   const names = changes.flatMap((change) => change.names)
   const lists = tasks ? await Promise.all(names.map((name) => tasks.unfinishedFor(`${service}/${name}`))) : []

@@ -3,7 +3,7 @@ import { methodNamed, removalOf } from './incompatibilities.ts'
 import { schemaFindings } from './schema-comparison.ts'
 
 /** A change after which a task of the old version may no longer run. A change of the result does not matter, because no caller waits for it. */
-export interface TaskChange {
+export interface BrokenMethod {
   method: string
   /** The names under which the affected tasks are stored. */
   names: readonly string[]
@@ -20,11 +20,11 @@ export interface TaskChange {
   kind: 'removed' | 'renamed' | 'narrowed' | 'replaced'
 }
 
-export function taskChanges(before: readonly MethodDescriptor[], after: readonly MethodDescriptor[]): TaskChange[] {
+export function taskChanges(before: readonly MethodDescriptor[], after: readonly MethodDescriptor[]): BrokenMethod[] {
   const added = after.filter((method) => !namesOf(method).some((name) => methodNamed(before, name)))
 
   return before.flatMap((old) =>
-    [...Map.groupBy(namesOf(old), (name) => methodNamed(after, name))].flatMap(([now, names]): TaskChange[] => {
+    [...Map.groupBy(namesOf(old), (name) => methodNamed(after, name))].flatMap(([now, names]): BrokenMethod[] => {
       // Events are never stored under a former name for longer than a rollout.
       const topicsOf = (name: string): readonly string[] => (name === old.name ? (old.topics ?? []) : [])
       if (!now) {

@@ -1,5 +1,5 @@
 import { plural } from '../../../base/text/plural.ts'
-import type { TaskChange } from './task-changes.ts'
+import type { BrokenMethod } from './task-changes.ts'
 
 /* Decides whether a change may go ahead, given the tasks and events of a method that it breaks. */
 
@@ -11,7 +11,7 @@ export interface StoredTasks {
 }
 
 /** What is known about the tasks and events of one service. */
-export interface TaskUse {
+export interface TaskEvidence {
   /** By method. A method is missing if its tasks were not counted. */
   stored: ReadonlyMap<string, StoredTasks | 'unknown'>
   /** Whether the service has recently run a task that it queued itself. Other services count as callers. */
@@ -31,7 +31,7 @@ export interface TaskVerdict {
 
 const UNKNOWN = 'it is unknown whether tasks wait for it, because a node or a database with tasks is not available'
 
-export function taskVerdict(service: string, change: TaskChange, use: TaskUse): TaskVerdict {
+export function taskVerdict(service: string, change: BrokenMethod, use: TaskEvidence): TaskVerdict {
   const { method, findings, topics } = change
   const stored = use.stored.get(method)
   const cause = `${method}: ${findings.join(', and ')}`
@@ -63,17 +63,17 @@ export function withoutTaskCount(message: string): string {
   return message.replace(/ \(\d+ unfinished\)/, '')
 }
 
-function isGone({ kind }: TaskChange): boolean {
+function isGone({ kind }: BrokenMethod): boolean {
   return kind === 'removed' || kind === 'renamed'
 }
 
 /** No order of rollouts helps here, because the old instances queue tasks until they are replaced. */
-function ownTasks({ names }: TaskChange, use: TaskUse): string | undefined {
+function ownTasks({ names }: BrokenMethod, use: TaskEvidence): string | undefined {
   return names.some((name) => use.hasRunOwnTask(name)) ? 'it has run as a task in the last few days' : undefined
 }
 
 /** @returns why events would be lost or dead-lettered, if they would */
-function unsafeEvents(change: TaskChange, use: TaskUse): string | undefined {
+function unsafeEvents(change: BrokenMethod, use: TaskEvidence): string | undefined {
   const handles = `it handles events of ${change.topics.join(', ')}`
   if (change.kind === 'removed') return undefined
   if (change.kind === 'renamed') return `${handles}, and those that are stored under its name would never run`
@@ -84,11 +84,11 @@ function unsafeEvents(change: TaskChange, use: TaskUse): string | undefined {
   return use.changedBefore.length === 0 ? `${handles}, and no publisher changes before it` : undefined
 }
 
-function publishersOf({ names }: TaskChange, use: TaskUse): string[] {
+function publishersOf({ names }: BrokenMethod, use: TaskEvidence): string[] {
   return [...new Set(names.flatMap((name) => use.publishersOf(name)))].sort()
 }
 
-function fixOf(change: TaskChange): string {
+function fixOf(change: BrokenMethod): string {
   if (isGone(change))
     return `If it was renamed, list ${change.method} in the former names of the new method (formerNames)`
   if (change.kind === 'replaced')
@@ -96,7 +96,7 @@ function fixOf(change: TaskChange): string {
   return 'To accept the old form too, make new fields optional, with a default'
 }
 
-function eventEffect(change: TaskChange, use: TaskUse): string {
+function eventEffect(change: BrokenMethod, use: TaskEvidence): string {
   const topics = change.topics.join(', ')
   if (isGone(change))
     return `it handles events of ${topics}, and will not get those that are published once its rollout begins`
@@ -106,7 +106,7 @@ function eventEffect(change: TaskChange, use: TaskUse): string {
   return `it handles events of ${topics}. It changes after ${publishers}, once the earlier events are done. From then on, an event of the old form is dead-lettered`
 }
 
-function rollbackEffect(change: TaskChange, use: TaskUse): string | undefined {
+function rollbackEffect(change: BrokenMethod, use: TaskEvidence): string | undefined {
   const stored = use.stored.get(change.method)
   const fate = isGone(change)
     ? 'will wait for a version that has the method, for up to 7 days'

@@ -55,10 +55,10 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   setup: [NAMESPACES, ETCD, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14'],
   'slow-link': [NAMESPACES, 'delay line'],
   tables: [],
-  'task-backlog': [SERVERS],
   tasks: [...ENGINE, NAMESPACES, ETCD, SERVERS, 'bubblewrap', 'restic 0.14', 'postgis, pgvector'],
   traces: [],
   uses: [SERVERS],
   'volume-deploys': ['bubblewrap'],
+  workflows: [SERVERS],
   'write-watch': ENGINE,
 }

@@ -181,6 +181,8 @@ export class Runners {
       nodeId,
     )
     this.#links.set(nodeId, link)
+    // After a restore, the stored list may lack a node that is running tasks.
+    if (this.#needs.clock.nowMs() < this.#discoveredMs) this.#unheard.add(nodeId)
     return link
   }
 

@@ -29,7 +29,7 @@ const SLEEPERS = 1_000_000
 const IDLE_MS = 60_000
 
 const DRIVER = `import { defineService, method } from 'p2p-core/service'
-const open = (handler) => method({ description: 'x', public: true, timeoutMs: 3_600_000, handler })
+const open = (handler) => method({ description: 'x', public: true, timeoutMs: 600_000, handler })
 async function timed(count, atOnce, work) {
   const startedMs = performance.now()
   await Promise.all(Array.from({ length: atOnce }, async () => { while (count-- > 0) await work(count) }))
@@ -77,7 +77,7 @@ await withCleanup(async (cleanup) => {
 
   async function call<Result = number>(name: string, params: object = {}): Promise<Result> {
     const pairs = Object.entries(params).map((pair) => pair.join('='))
-    return JSON.parse(await run('call', `shop-${name}`, ...pairs, '--timeout', '1h', '--output', 'json')) as Result
+    return JSON.parse(await run('call', `shop-${name}`, ...pairs, '--timeout', '10m', '--output', 'json')) as Result
   }
 
   // The peers connect to the server's own port, without the node's relay.
@@ -154,7 +154,7 @@ await withCleanup(async (cleanup) => {
         },
       ),
     async sleeping() {
-      const pid = Object.values(cluster.nodes)[0]?.pid as number
+      const pid = cluster.coordinator.pid
       const idle = async (): Promise<{ percent: number; megabytes: number }> => {
         await pause(IDLE_MS)
         const beforeMs = threadUsage(pid).cpuMs

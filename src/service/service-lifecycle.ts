@@ -30,7 +30,7 @@ import type { ServiceProxy } from './sdk/service-proxy.ts'
 import type { ServiceRuntime, SettingsChange } from './sdk/service-runtime.ts'
 import type { LoadedMethod, LoadedService, ServiceSource } from './definition/loaded-service.ts'
 import { createTaskClient } from './calls/task-client.ts'
-import { TaskHost } from './tasks/task-host.ts'
+import { TaskHost, type TaskHostNeeds } from './tasks/task-host.ts'
 import type { OpenWeb } from './web/open-web.ts'
 import type { WebServer } from './web/web-server.ts'
 import { withinLimit } from './within-limit.ts'
@@ -41,7 +41,7 @@ const RECORD_DESCRIPTION_LENGTH_MAX = 200
 const VERSION_LENGTH_MAX = 64
 const DESCRIPTION_LENGTH_MAX = 1_000
 
-export interface InstanceNeeds {
+export interface InstanceNeeds extends Pick<TaskHostNeeds, 'whenOvertaken'> {
   clock: Clock
   random: Random
   log: Logger

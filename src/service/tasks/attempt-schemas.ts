@@ -22,6 +22,8 @@ export const TASK_ERROR = z.object({
   message: TEXT,
   code: TEXT.optional(),
   stack: z.array(TEXT).max(ERROR_FRAMES_MAX).optional(),
+  ownMessage: TEXT.optional(),
+  reason: TEXT.optional(),
 })
 
 export const HISTORY_ENTRY = z.object({

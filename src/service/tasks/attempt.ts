@@ -18,6 +18,9 @@ export interface TaskError {
   /** One of our error codes, or the reason of a `ServiceError`. */
   code?: string | undefined
   stack?: string[] | undefined
+  /** Only for the replay of a failed step: the message without those of its causes, and `details.reason` of a failed call. */
+  ownMessage?: string | undefined
+  reason?: string | undefined
 }
 
 /** An entry of a task's history. `wait` is the end of a `waitFor`, and `attempt` is one that failed or was interrupted. */

@@ -19,10 +19,12 @@ export class SavedSteps {
   readonly #signals: Map<string, HistoryEntry[]>
   readonly #used = new Set<string>()
   readonly #waitCounts = new Map<string, number>()
-  #replays: { position: number; resolve: () => void }[] = []
+  readonly #history: readonly HistoryEntry[]
+  #turns: { atMs: number; position: number; resolve: () => void }[] = []
   #bytes: number
 
   constructor({ history, params }: AttemptStart) {
+    this.#history = history
     this.#bytes = history.reduce((sum, entry) => sum + bytesOfEntry(entry), bytesInMessage(params))
     this.#signals = Map.groupBy(
       history.filter(({ kind }) => kind === 'signal'),
@@ -74,13 +76,22 @@ export class SavedSteps {
 
   /** Resolves for a saved entry. Entries that are reached together resolve in their first order, so that `Promise.race` has the same winner. */
   replay(name: string): Promise<void> {
+    return this.#inOrder(0, this.#saved.get(name)?.position ?? 0)
+  }
+
+  /** Resolves for a wait that is over, but not saved yet. Of those that are reached together, the one that ended first resolves first. */
+  turnOf(endedMs: number, signal: HistoryEntry | undefined): Promise<void> {
+    return this.#inOrder(endedMs, signal ? this.#history.indexOf(signal) : 0)
+  }
+
+  #inOrder(atMs: number, position: number): Promise<void> {
     return new Promise((resolve) => {
-      if (this.#replays.push({ position: this.#saved.get(name)?.position ?? 0, resolve }) > 1) return
+      if (this.#turns.push({ atMs, position, resolve }) > 1) return
 
       queueMicrotask(() => {
-        const replays = this.#replays.sort((a, b) => a.position - b.position)
-        this.#replays = []
-        for (const each of replays) each.resolve()
+        const turns = this.#turns.sort((a, b) => a.atMs - b.atMs || a.position - b.position)
+        this.#turns = []
+        for (const each of turns) each.resolve()
       })
     })
   }

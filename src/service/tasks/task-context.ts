@@ -16,7 +16,7 @@ import {
   VALUE_BYTES_MAX,
 } from './attempt.ts'
 import { SavedSteps } from './saved-steps.ts'
-import { errorOfStep, misuseError, taskErrorOf } from './task-error.ts'
+import { errorOfStep, misuseError, stepErrorOf } from './task-error.ts'
 import { storedText, storedValue } from './task-value.ts'
 
 /** A wait may have lost a `Promise.race`, while the handler goes on. It then suspends the task only after this long without a step. */
@@ -35,6 +35,8 @@ export interface TaskContextNeeds {
   link: AttemptLink
   /** Called when a step is saved, or has been replayed. */
   onProgress(): void
+  /** Replaces the timer of {@link OVERTAKEN_MS}, for a test whose clock stands still while a task runs. */
+  whenOvertaken?: ((suspend: () => void) => void) | undefined
 }
 
 /** The `task` of one attempt. It replays saved steps, saves new ones, and decides when the handler is suspended. */
@@ -47,6 +49,7 @@ export class TaskContext implements Task {
   #steps: SavedSteps | undefined
   /** Failed steps. They are saved only if the handler goes on to another step, so that a replay takes the same path. */
   readonly #failures = new Map<string, { entry: HistoryEntry; error: unknown }>()
+  #failuresSaved: Promise<void> | undefined
   /** The errors of steps that would fail in the same way on every attempt. */
   readonly #savedErrors: unknown[] = []
   readonly #waits: TaskWait[] = []
@@ -147,6 +150,11 @@ export class TaskContext implements Task {
     return this.#savedErrors.includes(error)
   }
 
+  /** Notes that the handler has not caught an error, although `aroundCall` has not returned yet. */
+  uncaught(error: unknown): void {
+    for (const [name, failure] of this.#failures) if (failure.error === error) this.#failures.delete(name)
+  }
+
   abort(reason: Error): void {
     this.#abortReason ??= reason
   }
@@ -195,9 +203,10 @@ export class TaskContext implements Task {
 
     let value: unknown
     try {
-      value = await currentStep.run(running, work, step)
+      // A function that throws at once must not fail before the steps beside it have begun.
+      value = await Promise.try(() => currentStep.run(running, work, step))
     } catch (error) {
-      const entry: HistoryEntry = { kind: 'step', name, startedMs, endedMs: this.#nowMs(), error: taskErrorOf(error) }
+      const entry: HistoryEntry = { kind: 'step', name, startedMs, endedMs: this.#nowMs(), error: stepErrorOf(error) }
       this.#failures.set(name, { entry, error })
       this.#history.release(name)
       throw error
@@ -221,9 +230,10 @@ export class TaskContext implements Task {
     const isOver = (begun?.untilMs ?? Infinity) <= this.#start.nowMs
     if (signal || isOver) {
       const isTimedOut = kind === 'wait' && !signal ? true : undefined
-      await this.#whileBusy(() =>
-        this.#save({ kind, name, startedMs: begun?.sinceMs ?? nowMs, endedMs: nowMs, isTimedOut }),
-      )
+      await this.#whileBusy(async () => {
+        await this.#history.turnOf(signal?.endedMs ?? begun?.untilMs ?? nowMs, signal)
+        await this.#save({ kind, name, startedMs: begun?.sinceMs ?? nowMs, endedMs: nowMs, isTimedOut })
+      })
       return this.#hasStoppedAtStep ? never() : storedValue(signal?.value)
     }
 
@@ -252,7 +262,8 @@ export class TaskContext implements Task {
   async #whileBusy<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
     this.#busy++
     try {
-      if (this.#failures.size > 0) await this.#saveFailures()
+      if (this.#failures.size > 0) this.#failuresSaved = this.#saveFailures(this.#failuresSaved)
+      if (this.#failuresSaved) await this.#failuresSaved
       return this.#hasStoppedAtStep ? undefined : await work()
     } finally {
       this.#busy--
@@ -260,11 +271,18 @@ export class TaskContext implements Task {
     }
   }
 
-  async #saveFailures(): Promise<void> {
+  async #saveFailures(earlier: Promise<void> | undefined): Promise<void> {
     const failures = [...this.#failures.values()]
-    this.#failures.clear()
+    await earlier
 
-    for (const { entry, error } of failures) {
+    // A step beside the failed one may have gone on, while the error is still on its way out of the handler.
+    await new Promise<void>(afterCallbacks)
+
+    for (const failure of failures) {
+      const { entry, error } = failure
+      if (this.#hasEnded || this.#failures.get(entry.name) !== failure) continue
+
+      this.#failures.delete(entry.name)
       this.#history.reach('step', entry.name)
       this.#savedErrors.push(error)
       await this.#save(entry)
@@ -312,9 +330,11 @@ export class TaskContext implements Task {
       this.#suspension?.resolve()
       this.#onSuspended?.()
     }
-    if (this.#isOvertaken && !this.#hasStoppedAtStep) this.#needs.clock.after(OVERTAKEN_MS, suspend)
-    // A tick that a promise callback schedules comes after all other promise callbacks, which may begin further steps.
-    else void Promise.resolve().then(() => nextTick(suspend))
+    const { clock, whenOvertaken } = this.#needs
+
+    if (!this.#isOvertaken || this.#hasStoppedAtStep) afterCallbacks(suspend)
+    else if (whenOvertaken) whenOvertaken(suspend)
+    else clock.after(OVERTAKEN_MS, suspend)
   }
 
   #tooLate(): Promise<never> {
@@ -350,6 +370,11 @@ export class TaskContext implements Task {
   }
 }
 
+/** A tick that a promise callback schedules comes after all other promise callbacks, which may begin further steps. */
+function afterCallbacks(callback: () => void): void {
+  void Promise.resolve().then(() => nextTick(callback))
+}
+
 /** A suspended handler is abandoned. An error would run its `catch` blocks, which would take the pause for a failure. */
 function never(): Promise<never> {
   return new Promise(() => {})
@@ -357,5 +382,8 @@ function never(): Promise<never> {
 
 /** Returns what a handler returns, or undefined once its task is suspended. This lets `aroundCall` release what it holds. */
 export function untilSuspended(task: Task, returned: Promise<unknown>): Promise<unknown> {
-  return task instanceof TaskContext ? Promise.race([returned, task.suspension()]) : returned
+  if (!(task instanceof TaskContext)) return returned
+
+  returned.catch((error: unknown) => task.uncaught(error))
+  return Promise.race([returned, task.suspension()])
 }

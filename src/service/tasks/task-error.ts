@@ -1,4 +1,4 @@
-import { messageOf, RpcError } from '../../base/errors.ts'
+import { messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import { isLoggedError, loggedErrorText } from '../../base/logging/log-error.ts'
 import { redactFields } from '../../base/logging/log-redaction.ts'
 import { cutText } from '../../base/text/cut-text.ts'
@@ -26,10 +26,26 @@ export function taskErrorOf(thrown: unknown): TaskError {
   }
 }
 
+/** Like {@link taskErrorOf}, with what a handler that catches the error may decide by. Never throws. */
+export function stepErrorOf(thrown: unknown): TaskError {
+  const described = taskErrorOf(thrown)
+  const { error } = redactFields({ error: thrown })
+  const ownMessage = isLoggedError(error) ? cut(error.message) : described.message
+  const reason = thrown instanceof P2PError ? thrown.details['reason'] : undefined
+
+  return {
+    ...described,
+    ...(ownMessage !== described.message && { ownMessage }),
+    ...(typeof reason === 'string' && { reason: cut(reason) }),
+  }
+}
+
 /** Recreates the error of a step whose failure is saved. Its class is lost, unless that is `ServiceError`. */
-export function errorOfStep({ name, message, code }: TaskError): Error {
-  if (name === SERVICE_ERROR_NAME) return new ServiceError(code ?? '', message)
-  return Object.assign(new Error(message), { name }, code !== undefined && { code })
+export function errorOfStep({ name, message, code, ownMessage = message, reason }: TaskError): Error {
+  if (name === SERVICE_ERROR_NAME) return new ServiceError(code ?? '', ownMessage)
+
+  const fields = { name, ...(code !== undefined && { code }), ...(reason !== undefined && { details: { reason } }) }
+  return Object.assign(new Error(ownMessage), fields)
 }
 
 /** Returns the error for a mistake in a task's code, which no retry can fix. */

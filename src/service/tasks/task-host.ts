@@ -10,7 +10,7 @@ import type { LocalMethod, OwnMethod } from '../calls/dispatch/local-method.ts'
 import { Invocation } from '../calls/invocation.ts'
 import { checkedParams, namedParams, parsedParams, parsedResult } from '../definition/schema-check.ts'
 import { type Attempt, type AttemptEnd, type AttemptHost, type Interruption, VALUE_BYTES_MAX } from './attempt.ts'
-import { TaskContext } from './task-context.ts'
+import { TaskContext, type TaskContextNeeds } from './task-context.ts'
 import { taskErrorOf } from './task-error.ts'
 import { storedText } from './task-value.ts'
 
@@ -23,7 +23,7 @@ const PERMANENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 
 const SUSPENDED = new RpcError('P2P_RPC_CANCELLED', 'The task has gone to sleep')
 
-export interface TaskHostNeeds {
+export interface TaskHostNeeds extends Pick<TaskContextNeeds, 'whenOvertaken'> {
   clock: Clock
   random: Random
   log: Logger
@@ -53,7 +53,7 @@ export class TaskHost implements AttemptHost {
   }
 
   async run(attempt: Attempt): Promise<AttemptEnd> {
-    const { clock, random, log, find } = this.#needs
+    const { clock, random, log, find, whenOvertaken } = this.#needs
     const { start, call, link } = attempt
     const method = find(attempt.method)
     if (!method?.invoke || this.#isStopping) return { type: 'returned' }
@@ -64,7 +64,7 @@ export class TaskHost implements AttemptHost {
     const onProgress = (): void => {
       if (!running.isTimedOut) invocation.deadlineMs = clock.nowMs() + timeoutMs
     }
-    const context = new TaskContext({ clock, log, link, onProgress }, start)
+    const context = new TaskContext({ clock, log, link, onProgress, whenOvertaken }, start)
     const running: Running = { invocation, context, attempt, isTimedOut: false }
     invocation.task = context
 

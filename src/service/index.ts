@@ -2,7 +2,7 @@ export type { Call, CallTarget } from '../rpc/index.ts'
 export { bothListeners, type CallSpan, openSpan, type SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/call-context.ts'
 export { withStack } from './calls/thrown-at.ts'
-export { isSibling, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
+export { isSibling, resolveService, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
 export type { PublishedEvent } from './events/subscribers.ts'
 export type { ResultCache } from './calls/dispatch/result-cache.ts'
 export type {
@@ -58,7 +58,12 @@ export { isWholeSite } from './definition/site.ts'
 export { isWebAppManifest } from './definition/web-app-manifest.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'
 export { method, type MethodCall } from './sdk/method.ts'
-export { type StandaloneCall, StandaloneService } from './standalone-service.ts'
+export {
+  type StandaloneCall,
+  StandaloneService,
+  type StandaloneServiceNeeds,
+  type StandaloneTasks,
+} from './standalone-service.ts'
 export { requireLeader, requireService, requireUser } from './calls/internal-caller.ts'
 export { contextOfNode } from './calls/node-call.ts'
 export {
@@ -79,11 +84,12 @@ export {
 } from './definition/built-folder.ts'
 export { matchesTopic } from './events/event-topic.ts'
 export { topicPatternOf } from './events/subscribers.ts'
-export { USE_TASK } from './calls/task-client.ts'
+export { createTaskClient, USE_TASK } from './calls/task-client.ts'
 export type { RetryPolicy, TaskInfo, TaskState } from './sdk/task.ts'
 export {
   type Attempt,
   type AttemptEnd,
+  type AttemptHost,
   type AttemptStart,
   bytesInMessage,
   bytesOfEntry,
@@ -96,6 +102,6 @@ export {
   VALUE_BYTES_MAX,
 } from './tasks/attempt.ts'
 export { ATTEMPT_END, HISTORY_ENTRY, PROGRESS, RETRY_POLICY, TASK_ERROR, TASK_WAITS } from './tasks/attempt-schemas.ts'
-export type { InstanceTasks } from './tasks/instance-tasks.ts'
+export { InstanceTasks } from './tasks/instance-tasks.ts'
 export type { TaskTargets } from './tasks/task-targets.ts'
 export { storedText, storedValue } from './tasks/task-value.ts'

@@ -6,9 +6,10 @@ import type { Random } from '../base/random.ts'
 import type { ProjectScope } from '../base/services/scope.ts'
 import type { Clock } from '../base/time.ts'
 import { createServiceProxy, KEEP_CALL } from './calls/create-proxy.ts'
+import { USE_TASK } from './calls/task-client.ts'
 import type { Caller, ServiceDescription, ServiceMetricsSnapshot } from './definition/descriptor.ts'
 import { EventHub } from './events/event-hub.ts'
-import { causeOf, handleFor } from './events/event-cause.ts'
+import { causeOf } from './events/event-cause.ts'
 import type { PublishedEvent } from './events/subscribers.ts'
 import { resolveService } from './calls/scopes/service-scopes.ts'
 import { InlineEvents } from './events/inline-events.ts'
@@ -20,6 +21,8 @@ import type { LifecycleEvents } from './events/lifecycle-events.ts'
 import type { ServiceProxy } from './sdk/service-proxy.ts'
 import { type RunClass, sourceOf, type ServiceSource } from './definition/loaded-service.ts'
 import { ServiceLifecycle } from './service-lifecycle.ts'
+import type { AttemptHost } from './tasks/attempt.ts'
+import type { TaskHostNeeds } from './tasks/task-host.ts'
 import { webOpener } from './web/open-web.ts'
 
 const CALL_TIMEOUT_MS = 45_000
@@ -33,14 +36,18 @@ export interface StandaloneCall {
   readonly params: unknown
   readonly target: CallTarget
   readonly request: CallRequest
+  /** Set if the service has queued the call with `later`. `task` is the ID that it got, unless it was refused. */
+  readonly later?: { readonly task?: string; readonly delayMs: number; readonly id?: string; readonly key?: string }
 }
 
-interface QueuedCall {
-  method: string
-  params: unknown
+/** The queue that the services of one test share. */
+export interface StandaloneTasks {
+  /** Handles `later` and `service.tasks`. @param call to the built-in service `system` */
+  serve(call: StandaloneCall): Promise<unknown>
+  queueEvent(event: PublishedEvent, methods: readonly string[]): Promise<void>
 }
 
-export interface StandaloneServiceNeeds {
+export interface StandaloneServiceNeeds extends Pick<TaskHostNeeds, 'whenOvertaken'> {
   clock: Clock
   random: Random
   log: Logger
@@ -51,6 +58,10 @@ export interface StandaloneServiceNeeds {
   answer(call: StandaloneCall): unknown
   /** Called for every event that the service publishes. The publication is confirmed when it resolves. */
   onPublished(topic: string, data: unknown): Promise<unknown>
+  /** Absent for a service that queues none. */
+  tasks?: StandaloneTasks | undefined
+  /** Called when the service's status or health changes. */
+  onChange(): void
 }
 
 export interface StandaloneServiceOptions {
@@ -62,6 +73,8 @@ export interface StandaloneServiceOptions {
   config: Readonly<Record<string, unknown>>
   secrets: Readonly<Record<string, string>>
   dataDirectory: string
+  /** The errors of a built-in service reach its callers unchanged. */
+  isBuiltin?: boolean
 }
 
 /**
@@ -76,7 +89,6 @@ export class StandaloneService {
   readonly #dispatch: MethodDispatcher
   readonly #hub: EventHub
   readonly #instance: ServiceLifecycle
-  #taskCount = 0
   #started: Promise<void> | undefined
   #address: Promise<string> | undefined
 
@@ -92,14 +104,17 @@ export class StandaloneService {
     this.name = this.#source.name
     const scopes = {
       of: () => project?.scope,
-      tasksOf: () => (project ? { eventMethods: this.#hub.eventMethodsOf(this.name) } : {}),
+      tasksOf: () => ({ eventMethods: this.#hub.eventMethodsOf(this.name) }),
       ofCaller: () => undefined,
     }
     this.#dispatch = new MethodDispatcher({ clock, random, log, scopes }, nodeId)
     const remote = new PeerRpc({ clock, log, peers: NO_PEERS, serve: () => this.#noRouteError() })
     const membership = { members: () => [], targetOf: () => undefined }
     const eventNeeds = { clock, random, log, membership, peers: NO_PEERS, remote, scopes, onChange: () => {} }
-    this.#hub = new EventHub({ ...eventNeeds, queueEvent: (event, methods) => this.#invoke(event, methods) }, nodeId)
+    this.#hub = new EventHub(
+      { ...eventNeeds, queueEvent: (event, methods) => needs.tasks?.queueEvent(event, methods) ?? Promise.resolve() },
+      nodeId,
+    )
     this.#instance = new ServiceLifecycle(
       {
         clock,
@@ -109,13 +124,14 @@ export class StandaloneService {
         createProxy: (name, runtime) =>
           createServiceProxy(this.#proxyNeeds(), { kind: 'node', nodeId, role, service: name }, runtime),
         createEvents: (name) => this.#ownEvents(name),
-        onChange: () => {},
+        onChange: () => needs.onChange(),
+        whenOvertaken: needs.whenOvertaken,
         openWeb: webOpener(random, undefined),
       },
       this.name,
       {
         nodeId,
-        isBuiltin: false,
+        isBuiltin: options.isBuiltin ?? false,
         folder: undefined,
         startTimeoutMs: START_TIMEOUT_MS,
         stopTimeoutMs: STOP_TIMEOUT_MS,
@@ -124,6 +140,19 @@ export class StandaloneService {
         dataDirectory: options.dataDirectory,
       },
     )
+  }
+
+  /** Its methods, for a task runner. */
+  get methods(): Pick<MethodDispatcher, 'find' | 'startAttempt'> {
+    return this.#dispatch
+  }
+
+  get attempts(): AttemptHost {
+    return this.#instance.tasks
+  }
+
+  get isRunning(): boolean {
+    return this.#instance.status === 'running'
   }
 
   /** Idempotent. @throws {RpcError} P2P_SERVICE_START_FAILED, with the service's error as its `cause` */
@@ -162,18 +191,23 @@ export class StandaloneService {
 
   /** Creates a proxy that calls the service as `caller`. Parameters and results pass through JSON, as they do between processes. */
   clientOf(caller: Principal): ServiceProxy {
+    return this.proxyOf(caller)[this.name]
+  }
+
+  /** Like {@link clientOf}, for every service that this one can call. */
+  proxyOf(caller: Principal): ServiceProxy {
     const runtime = (): never => {
       throw new TypeError('A client has no service runtime')
     }
-    return createServiceProxy(this.#proxyNeeds(), caller, runtime)[this.name]
+    return createServiceProxy(this.#proxyNeeds(), caller, runtime)
   }
 
   /**
-   * Delivers an event from another service.
+   * Delivers an event from another service. Resolves when the methods with `on` have run.
    * @throws {RpcError} P2P_RPC_INVALID_PARAMS
    */
-  deliverEvent(service: string, topic: string, data: unknown, traceId: string): void {
-    void this.#hub.publish(service, topic, data, { traceId, hops: 0 })
+  deliverEvent(service: string, topic: string, data: unknown, traceId: string): Promise<void> {
+    return this.#hub.publish(service, topic, data, { traceId, hops: 0 })
   }
 
   /** Delivers an event that a sibling is publishing. Resolves when the methods with `on` have run. */
@@ -212,13 +246,13 @@ export class StandaloneService {
   }
 
   async #call(method: string, params: unknown, request: CallRequest, target: CallTarget): Promise<unknown> {
-    if (method === KEEP_CALL) return this.#callLater(params as QueuedCall, request)
     const sent = new RawJson(textOf(method, params ?? {}))
     const slash = method.indexOf('/')
     const service = resolveService(this.#options.project?.scope, method.slice(0, slash))
-    if (service !== this.name) {
+    const tasks = method === KEEP_CALL || method === USE_TASK ? this.#needs.tasks : undefined
+    if (tasks || service !== this.name) {
       const call = { service, method: method.slice(slash + 1), params: readResult(method, sent), target, request }
-      return this.#received(method, await this.#answered(method, call))
+      return this.#received(method, await (tasks ? tasks.serve(call) : this.#answered(method, call)))
     }
     const found = this.#dispatch.find(service + method.slice(slash))
     if (!found) {
@@ -231,25 +265,6 @@ export class StandaloneService {
     request.signal?.addEventListener('abort', giveUp, { once: true })
     invocation.whenEnded(() => request.signal?.removeEventListener('abort', giveUp))
     return this.#received(method, await invocation.result)
-  }
-
-  /** Runs a `later` call once, immediately, and logs any failure. A real node would queue the call and retry it until it succeeds. */
-  async #callLater({ method, params }: QueuedCall, request: CallRequest): Promise<{ task: string }> {
-    try {
-      await this.#call(method, params, request, undefined)
-    } catch (error) {
-      this.#needs.log.error('Task failed; a node would retry it', { method, reason: messageOf(error) })
-    }
-    return { task: `${this.#options.identity.nodeId}:${++this.#taskCount}` }
-  }
-
-  /** Runs the methods with `on` that a project's database would get as tasks. */
-  async #invoke(event: PublishedEvent, methods: readonly string[]): Promise<void> {
-    const { nodeId, role } = this.#options.identity
-    const { later } = this.clientOf({ kind: 'node', nodeId, role, service: this.name })
-    const params = readResult(event.topic, event.data) ?? {}
-
-    for (const method of methods) await handleFor(event, () => later[method.slice(this.name.length + 1)](params))
   }
 
   /** Gets the response from another service within the call's deadline. */

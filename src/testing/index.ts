@@ -13,9 +13,10 @@ export type { ServicesOf, SimulatedPlace } from './simulated-services.ts'
 export { startTestProject, type TestProjectOptions } from './test-project.ts'
 export {
   startTestService,
-  type StubMethod,
   type TestableService,
   type TestService,
   type TestServiceOptions,
 } from './test-service.ts'
+export type { StubMethod } from './test-stubs.ts'
+export type { TestTask, TestTasks } from './test-tasks.ts'
 export { simulatedSigner, simulatedVerifier } from './simulated-signature.ts'

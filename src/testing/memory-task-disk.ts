@@ -8,10 +8,22 @@ export function memoryTaskDisk(nodeId: string): TaskDisk {
 
   const thread = {
     async ask(type: string, given: unknown): Promise<never> {
-      table ??= new TaskTable(request) as never
+      table ??= withoutWarnings(() => new TaskTable(request)) as never
       return table[type]?.(given) as never
     },
     end: async (): Promise<void> => {},
   }
   return { exists: async () => table !== undefined, open: () => SqliteStore.open(thread, nodeId, request) }
+}
+
+/** Node.js 24 warns that SQLite is experimental, which is nothing that the author of a test could act on. */
+function withoutWarnings<Result>(load: () => Result): Result {
+  // oxlint-disable-next-line typescript/unbound-method -- it is only put back
+  const { emitWarning } = process
+  process.emitWarning = () => {}
+  try {
+    return load()
+  } finally {
+    process.emitWarning = emitWarning
+  }
 }

@@ -1,16 +1,16 @@
 import type { ProjectScope } from '../base/services/scope.ts'
+import { TestQueue } from './test-queue.ts'
 import {
   createTestService,
   type TestableService,
   type TestHooks,
-  type TestProjectLink,
   type TestService,
   type TestServiceOptions,
   warnOfUndescribedValues,
 } from './test-service.ts'
 
 export interface TestProjectOptions<Key extends string = string>
-  extends Pick<TestServiceOptions, 'services' | 'clock'> {
+  extends Pick<TestServiceOptions, 'services' | 'clock' | 'ioWaitMs'> {
   /** The project's name, for code that uses full names such as `shop-stock`. @default `test` */
   name?: string
   /** The settings of each service, by its key. */
@@ -19,7 +19,7 @@ export interface TestProjectOptions<Key extends string = string>
 
 /**
  * Runs several services in a test, under their keys in `p2p.yaml`. Their calls, tasks and events reach each other, and `callers` applies. A task
- * or a method with `on` runs once, before `later` or `publish` resolves.
+ * that is due, or a method with `on`, runs until it finishes, sleeps or fails before `later` or `publish` resolves.
  * @param t as for `startTestService`
  * @throws the errors of `startTestService`
  * @example
@@ -40,15 +40,19 @@ export async function startTestProject<Sources extends Record<string, TestableSe
   const ownNames = Object.fromEntries(keys.map((key) => [key, key]))
   const scope: ProjectScope = { project: name, id: '', services: keys, keys: { ...fullNames, ...ownNames } }
 
-  const members: TestProjectLink['members'] = new Map()
+  const queue = new TestQueue(shared, scope)
   const created = Object.entries(sources).map(
     ([key, source]) =>
-      [key, createTestService(t, source, { ...shared, ...settings?.[key] }, { key, scope, members })] as const,
+      [
+        key,
+        createTestService(t, source, { ...shared, ...settings?.[key] }, { queue, project: { key, scope } }),
+      ] as const,
   )
 
   // They start together, because one may call another from `initialize`.
-  await Promise.all([...members.values()].map((member) => member.start()))
-  for (const member of members.values()) warnOfUndescribedValues(member)
+  await Promise.all(queue.members().map((member) => member.start()))
+  await queue.settled()
+  for (const member of queue.members()) warnOfUndescribedValues(member)
 
   return Object.fromEntries(created.map(([key, { tested }]) => [key, tested])) as never
 }

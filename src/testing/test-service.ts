@@ -2,12 +2,10 @@ import { mkdtempSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { RpcError } from '../base/errors.ts'
 import type { Principal } from '../base/cluster/identity.ts'
 import type { LogEntry } from '../base/logging/log.ts'
 import type { ProjectScope } from '../base/services/scope.ts'
 import type { Clock } from '../base/time.ts'
-import { createLogger, systemClock } from '../platform/index.ts'
 import {
   type StandaloneCall,
   StandaloneService,
@@ -17,17 +15,13 @@ import {
 } from '../service/index.ts'
 import type { BaseService, ServiceClient, ServiceDefinition, ServiceProxy } from '../service/sdk/index.ts'
 import { SimulatedRandom } from './simulated-random.ts'
+import { loggerInto, principalOf, TEST_NODE } from './test-node.ts'
+import { TestQueue } from './test-queue.ts'
+import { stubOf, type Stubs } from './test-stubs.ts'
+import { type TestTasks, testTasksOf } from './test-tasks.ts'
 
 /** Result of `defineService`, or a class that extends `BaseService`. */
 export type TestableService = ServiceDefinition | (new (serviceName: string, proxyClient?: ServiceProxy) => BaseService)
-
-/**
- * A stub that replaces a method of another service in a test. It may return a promise or an async iterable. If it throws, the call fails with
- * that error.
- */
-// The service under test chooses the parameters; each test knows their types.
-// oxlint-disable-next-line typescript/no-explicit-any
-export type StubMethod = (params: any, call: StandaloneCall) => unknown
 
 export interface TestServiceOptions {
   /** Value of `service.config`. It must be JSON, as in a real deployment. */
@@ -37,9 +31,11 @@ export interface TestServiceOptions {
   /** Value of `service.dataDirectory`. @default an empty temporary directory, removed when the service stops */
   dataDirectory?: string
   /** Stubs for the other services that can be called, by the name that the code uses and then by method. */
-  services?: Readonly<Record<string, Readonly<Record<string, StubMethod>>>>
-  /** Clock for deadlines, limits and metrics, for instance a `SimulatedClock` that a test advances. @default the machine's clock */
+  services?: Stubs
+  /** Clock for tasks, deadlines, limits and metrics, for instance a `SimulatedClock` that a test advances. @default the machine's clock */
   clock?: Clock
+  /** How long, in real time, a `SimulatedClock` stands still for a task that neither ends nor saves a step. @default 5000 */
+  ioWaitMs?: number
   /** Service name for a class that has no SERVICE_NAME. @default `service` */
   name?: string
 }
@@ -52,8 +48,10 @@ export interface TestService<Source> {
   readonly as: (caller: Principal | string) => ServiceClient<Source>
   /** Returns the service's HTTP base URL, without a trailing slash: `await fetch(`${await url()}/greet`)`. Valid until the service stops. */
   readonly url: () => Promise<string>
-  /** The calls that the service made to other services, in order. */
+  /** The calls that the service made to other services, in order. One that it queued as a task has `later`. */
   readonly calls: readonly StandaloneCall[]
+  /** Reads and controls the tasks of the service. */
+  readonly tasks: TestTasks
   /** The events that the service published, in order. */
   readonly published: readonly { topic: string; data: unknown }[]
   /** The lines that the service logged, in order, with secrets redacted as on a node. */
@@ -62,8 +60,8 @@ export interface TestService<Source> {
   readonly metrics: () => ServiceMetricsSnapshot
   /** Returns the health that the service last reported with `reportHealth`. */
   readonly health: () => { health: 'healthy' | 'failing' | undefined; reason: string | undefined }
-  /** Publishes an event on behalf of the service named in `from`. The handlers have started by the time it returns. */
-  readonly publish: (topic: string, data?: unknown, from?: string) => void
+  /** Publishes an event on behalf of the service named in `from`. The `subscribe` handlers start at once. Resolves when the methods with `on` have run. */
+  readonly publish: (topic: string, data?: unknown, from?: string) => Promise<void>
   /**
    * Updates the running service's config or secrets, as with `"reload": "signal"`. Omitted values are unchanged. @throws any error from the
    * service's `reconfigure`
@@ -78,16 +76,13 @@ export interface TestHooks {
   after(fn: () => Promise<void>): unknown
 }
 
-/** Connects a service under test to its siblings. */
-export interface TestProjectLink {
-  key: string
-  scope: ProjectScope
-  /** The project's services by their keys. Each adds itself. */
-  members: Map<string, StandaloneService>
+/** Connects a service under test to its queue and its siblings. */
+export interface TestLink {
+  queue: TestQueue
+  project?: { key: string; scope: ProjectScope }
 }
 
-const NODE = { cluster: 'test', nodeId: 'test-node', role: 'worker' } as const
-const NEIGHBOUR = { kind: 'node', nodeId: NODE.nodeId, role: NODE.role, service: 'test' } as const
+const NEIGHBOUR = principalOf('test')
 const TRACE_ID = '0123456789abcdef0123456789abcdef'
 
 /**
@@ -106,8 +101,10 @@ export async function startTestService<Source extends TestableService>(
   source: Source,
   options: TestServiceOptions = {},
 ): Promise<TestService<Source>> {
-  const { service, tested } = createTestService(t, source, options)
+  const queue = new TestQueue(options)
+  const { service, tested } = createTestService(t, source, options, { queue })
   await service.start()
+  await queue.settled()
   warnOfUndescribedValues(service)
   return tested
 }
@@ -122,14 +119,13 @@ export function createTestService<Source extends TestableService>(
   t: TestHooks | undefined,
   source: Source,
   options: TestServiceOptions,
-  project?: TestProjectLink,
+  { queue, project }: TestLink,
 ): { service: StandaloneService; tested: TestService<Source> } {
   const {
     config = {},
     secrets = {},
     dataDirectory = mkdtempSync(join(tmpdir(), 'p2p-test-')),
     services = {},
-    clock = systemClock,
     name = 'service',
   } = options
   let settings = { config, secrets }
@@ -139,36 +135,32 @@ export function createTestService<Source extends TestableService>(
   const service: StandaloneService = new StandaloneService(
     source as ServiceDefinition | RunClass,
     {
-      clock,
+      ...queue.serviceNeeds,
       random: new SimulatedRandom(1),
-      log: createLogger({
-        level: 'DEBUG',
-        format: 'text',
-        destination: { write: () => {} },
-        sinks: [(line) => lines.push(line)],
-      }),
+      log: loggerInto('DEBUG', (line) => lines.push(line)),
+      tasks: queue.tasksOf(() => service),
       answer(call) {
         calls.push(call)
-        const sibling = project?.members.get(call.service)
+        const sibling = queue.member(call.service)
         return sibling ? sibling.serve(call) : stubOf(services, call)(call.params, call)
       },
       onPublished(topic, data) {
         published.push({ topic, data })
-        const siblings = [...(project?.members.values() ?? [])].filter((member) => member !== service)
+        const siblings = queue.members().filter((member) => member !== service)
         return Promise.all(siblings.map((sibling) => sibling.hear(service.name, topic, data)))
       },
     },
-    { identity: NODE, nameOfClass: name, project, config, secrets, dataDirectory },
+    { identity: TEST_NODE, nameOfClass: name, project, config, secrets, dataDirectory },
   )
   const stop = async (): Promise<void> => {
-    await service.stop()
+    await queue.stop(service)
     if (options.dataDirectory === undefined) await rm(dataDirectory, { recursive: true, force: true, maxRetries: 5 })
   }
   t?.after(stop)
-  project?.members.set(project.key, service)
+  queue.add({ service, calls, lines })
 
   const as = (caller: Principal | string) => {
-    const principal = typeof caller === 'string' ? { ...NEIGHBOUR, service: caller } : caller
+    const principal = typeof caller === 'string' ? principalOf(caller) : caller
     return service.clientOf(principal) as unknown as ServiceClient<Source>
   }
   const tested: TestService<Source> = {
@@ -176,6 +168,7 @@ export function createTestService<Source extends TestableService>(
     as,
     url: async () => service.listen(),
     calls,
+    tasks: testTasksOf(queue, service),
     published,
     lines,
     metrics: () => service.metrics(),
@@ -192,15 +185,4 @@ export function createTestService<Source extends TestableService>(
     stop,
   }
   return { service, tested }
-}
-
-/** @throws {RpcError} P2P_RPC_METHOD_NOT_FOUND if the test has no stub for the method */
-function stubOf(
-  services: NonNullable<TestServiceOptions['services']>,
-  { service, method }: StandaloneCall,
-): StubMethod {
-  const stub = Object.hasOwn(services, service) ? services[service] : undefined
-  if (stub && Object.hasOwn(stub, method)) return stub[method] as StubMethod
-  const message = `The service called ${service}/${method}, but the test has no stub for it. Add one with services: { ${service}: { ${method}: () => … } }`
-  throw new RpcError('P2P_RPC_METHOD_NOT_FOUND', message, { method: `${service}/${method}` })
 }

@@ -1,4 +1,4 @@
-import { DatabaseSync, type StatementSync } from 'node:sqlite'
+import type { DatabaseSync, StatementSync } from 'node:sqlite'
 import {
   cachedStatements,
   DATABASE_BUSY_MS,
@@ -16,6 +16,11 @@ const SETTINGS = `
   PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = -4096; PRAGMA wal_autocheckpoint = 1000;
   PRAGMA journal_size_limit = 4194304;`
 
+/** Node.js 24 prints a warning when SQLite is loaded, so importing `p2p-core/testing` must not load it. */
+function openFile(path: string): DatabaseSync {
+  return new (process.getBuiltinModule('node:sqlite').DatabaseSync)(path, { timeout: DATABASE_BUSY_MS })
+}
+
 /** The SQLite tables of a node's tasks. Every BLOB in them is encrypted text. */
 export class TaskTable {
   readonly #db: DatabaseSync
@@ -25,7 +30,7 @@ export class TaskTable {
 
   /** @throws any SQLite error */
   constructor({ path, key, earlierPath }: TaskCalls['open']['request']) {
-    this.#db = prepareDatabase(new DatabaseSync(path, { timeout: DATABASE_BUSY_MS }), (db) => {
+    this.#db = prepareDatabase(openFile(path), (db) => {
       db.exec(SETTINGS)
       useSchema(db, 1, `${schemaOf({ number: 'INTEGER', content: 'BLOB' })} PRAGMA user_version = 1;`)
     })
@@ -79,7 +84,7 @@ export class TaskTable {
   earlier(): TaskCalls['earlier']['answer'] {
     if (this.#earlierPath === undefined) return []
 
-    using db = new DatabaseSync(this.#earlierPath, { timeout: DATABASE_BUSY_MS })
+    using db = openFile(this.#earlierPath)
     if (!db.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'tasks'").get()) return []
 
     const tasks: TaskCalls['earlier']['answer'] = []
@@ -98,7 +103,7 @@ export class TaskTable {
 
   /** The file stays, so that 3.20 would not use the same numbers again after a downgrade. */
   removeEarlier({ lastId }: TaskCalls['removeEarlier']['request']): null {
-    using db = new DatabaseSync(this.#earlierPath as string, { timeout: DATABASE_BUSY_MS })
+    using db = openFile(this.#earlierPath as string)
     db.prepare('DELETE FROM tasks WHERE id <= ?').run(lastId)
     if (!db.prepare('SELECT 1 FROM tasks').get()) db.exec('VACUUM')
     return null

@@ -238,17 +238,17 @@ test('delivers an event to the methods subscribed to its topic, on behalf of the
       }),
     },
   })
-  const { publish, lines } = await startTestService(t, mail)
-  publish('orders.created', { id: 1 })
-  publish('orders.paid', { id: 2 })
-  publish('refunds.asked', { id: 3 })
-  publish('orders.created', { id: 'four' })
-  while (lines.length === 0) await new Promise((resolve) => setImmediate(resolve))
+  const { publish, lines, tasks } = await startTestService(t, mail)
+  await publish('orders.created', { id: 1 })
+  await publish('orders.paid', { id: 2 })
+  await publish('refunds.asked', { id: 3 })
+  await publish('orders.created', { id: 'four' })
   assert.deepEqual(seen, [
     [1, 32],
     [3, 32],
   ])
   assert.match(String(lines[0]?.fields['reason']), /mail\/send: id: /)
+  assert.equal((await tasks.list({ state: 'waiting' })).length, 1)
 })
 
 test('warns about values that JSON cannot represent', async (t) => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { callContext, type CallCause } from '../../../../src/service/calls/call-context.ts'
 import { defineService, method, type ReceivedEvent, type ServiceRuntime } from '../../../../src/service/sdk/index.ts'
-import { startTestService, type StubMethod } from '../../../../src/testing/test-service.ts'
+import { startTestService, type StubMethod } from '../../../../src/testing/index.ts'
 import { until } from '../../../support/until.ts'
 
 const ADA = { kind: 'person', name: 'ada', role: 'admin' } as const

@@ -1,5 +1,6 @@
 import { defineService, method, type ServiceClient, z } from 'p2p-core/service'
 import type stockService from '../stock/main.ts'
+import { refundMethods } from './refunds.ts'
 
 export default defineService({
   name: 'orders',
@@ -22,5 +23,6 @@ export default defineService({
         return { cents }
       },
     }),
+    ...refundMethods,
   },
 })

@@ -26,7 +26,7 @@ test("the shop's production and staging each keep their own stock, tasks and inv
   const cwd = join(home.directory, 'shop')
   copyShop(cwd)
   const run = p2pRunner({ cwd, env: { XDG_CONFIG_HOME: join(home.directory, 'xdg') } })
-  assert.match(await run('test'), /pass 2\n/)
+  assert.match(await run('test'), /pass 6\n/)
 
   const { cluster, port } = await startVisitedNode(t)
   await run('login', '--credential-file', cluster.operatorFile)
@@ -63,6 +63,17 @@ test("the shop's production and staging each keep their own stock, tasks and inv
       { number: `${prefix}-${lamp}`, cents: 4900 },
     ])
   }
+
+  // A refund waits for its approval, and then for an hour.
+  const { task } = await call('shop-orders/request_refund', 'order=A1')
+  const sleeps = (waitsFor: string | undefined): Promise<unknown> =>
+    eventually(
+      () => call('shop-orders/refund_status', `task=${task}`),
+      (status) => status.state === 'sleeping' && status.waitsFor?.[0] === waitsFor,
+    )
+  await sleeps('approval')
+  await call('shop-orders/approve_refund', `task=${task}`)
+  await sleeps(undefined)
 
   // The second lamp of each environment goes to a visitor.
   for (const host of ['shop.example', 'staging.shop.example']) {

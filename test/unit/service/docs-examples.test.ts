@@ -47,20 +47,25 @@ test('Serve HTTP from a TypeScript service', async (t) => {
   assert.equal((await get('/')).status, 404)
 })
 
-test('the guide quotes the shop as it is', () => {
-  const page = readFileSync(join(root, 'docs/guides/services.md'), 'utf8')
-  const read = (file: string): string => readFileSync(join(root, 'examples/shop', file), 'utf8')
-  const linesOf = (text: string): string[] => text.split('\n').map((line) => line.trim())
-  assert.deepEqual(parse(/```yaml\n([^]*?)```/.exec(page)?.[1] ?? ''), parse(read('p2p.yaml')))
+const read = (file: string): string => readFileSync(join(root, 'examples/shop', file), 'utf8')
+const linesOf = (text: string): string[] => text.split('\n').map((line) => line.trim())
 
-  const excerpts = [...page.matchAll(/```ts\n\/\/ (\S+\.ts)\n([^]*?)\n```/g)]
-  assert.equal(excerpts.length, 5)
-  for (const [, file = '', excerpt = ''] of excerpts) {
-    const source = linesOf(read(file))
-    let next = 0
-    for (const line of linesOf(excerpt)) {
-      next = source.indexOf(line, next) + 1
-      assert.ok(next > 0, `${file} lacks the line: ${line}`)
-    }
-  }
+test("the guide has the shop's p2p.yaml", () => {
+  const page = readFileSync(join(root, 'docs/guides/services.md'), 'utf8')
+  assert.deepEqual(parse(/```yaml\n([^]*?)```/.exec(page)?.[1] ?? ''), parse(read('p2p.yaml')))
 })
+
+for (const [guide, count] of Object.entries({ services: 5, tasks: 7 }))
+  test(`the guide to ${guide} quotes the shop as it is`, () => {
+    const page = readFileSync(join(root, `docs/guides/${guide}.md`), 'utf8')
+    const excerpts = [...page.matchAll(/```ts\n\/\/ (\S+\.ts)\n([^]*?)\n```/g)]
+    assert.equal(excerpts.length, count)
+    for (const [, file = '', excerpt = ''] of excerpts) {
+      const source = linesOf(read(file))
+      let next = 0
+      for (const line of linesOf(excerpt)) {
+        next = source.indexOf(line, next) + 1
+        assert.ok(next > 0, `${file} lacks the line: ${line}`)
+      }
+    }
+  })

@@ -44,8 +44,6 @@ scenario(
   async (cleanup) => {
     const machines = await startMachines(cleanup, [], { hasEngines: false, prepareHome: addTill })
     const ledger = new TaskLedger(machines)
-    const { db: _db, ...services } = ledger.services
-    ledger.services = services
 
     try {
       await machines.leader()

@@ -17,6 +17,7 @@ import { scenario } from '../support/define-scenario.ts'
 import { NEVER } from '../support/round-trip/place.ts'
 import { DAY_MS, type Order, TaskLedger } from '../support/tasks/task-ledger.ts'
 
+const SHARED = 'cluster_tasks'
 const ROUNDS = Number(process.env['P2P_TEST_ROUNDS'] ?? 1)
 /** Those that are due in a day wait through all steps, and are released at the end. */
 const ORDERS: Order[] = [{}, { workMs: 500 }, { delayMs: 3_000 }, { delayMs: DAY_MS }, { isEvent: 1, workMs: 200 }]
@@ -57,7 +58,7 @@ scenario('task-ledger', 'every confirmed task and event runs', async (cleanup) =
     )
     await finish(stage)
 
-    for (const step of [exportAndImport, fillDisk, stopDatabase, renameService, loseDisk, deleteProject]) {
+    for (const step of [exportAndImport, fillDisk, stopDatabase, renameService, deleteProject]) {
       note(step.name)
       await step(stage)
     }
@@ -112,7 +113,7 @@ async function cutDuringMove({ machines, ledger, random }: Stage): Promise<void>
   await machines.leader()
   const primary = await ledger.whole()
   await ledger.place(primary, { count: 500, callers: 16, delayMs: DAY_MS })
-  await ledger.deploy(!ledger.hasKey)
+  await ledger.deploy(!ledger.hasOwnDatabase)
 
   await pause(2_000 * random.float())
   const repair = machines.faults['power cut'](pick(random, [primary, ...NODES]))
@@ -123,10 +124,9 @@ async function cutDuringMove({ machines, ledger, random }: Stage): Promise<void>
 
 async function drain(stage: Stage): Promise<void> {
   const { machines, ledger, random } = stage
-  const nodeId = pick(random, NODES)
-  await useDisks(stage)
-  const [{ task } = assert.fail('nothing was confirmed')] = await ledger.place(nodeId, { delayMs: DAY_MS })
-  const [holder = ''] = task.split(':')
+  await useSharedDatabase(stage)
+  await ledger.place(pick(random, NODES), { delayMs: DAY_MS })
+  const holder = await ledger.whole(SHARED)
 
   await machines.run('drain', holder, '--keep-data', '--yes')
   assert.deepEqual(await ledger.listed('--node', holder), [])
@@ -227,22 +227,11 @@ async function renameService(stage: Stage): Promise<void> {
   await ledger.untilRun(waiting)
 }
 
-async function loseDisk(stage: Stage): Promise<void> {
+/** The cluster's database outlives the project, and must not keep its tasks. */
+async function deleteProject(stage: Stage): Promise<void> {
   const { machines, ledger } = stage
-  await useDisks(stage)
-  const [{ task } = assert.fail('nothing was confirmed')] = await ledger.place('c', { count: 7, delayMs: DAY_MS })
-  const [holder = ''] = task.split(':')
-  await untilSaid(machines, ['nodes', 'check'], /7 tasks of shop.*"tasks: db"/s)
-
-  const repair = machines.faults['power cut'](holder)
-  await untilSaid(machines, ['status'], new RegExp(`${holder} is offline, and holds (about )?7 tasks`))
-  await repair()
-  await machines.leader()
-}
-
-/** The disks still have the tasks of the last step. */
-async function deleteProject({ machines, ledger }: Stage): Promise<void> {
-  await ledger.whole()
+  await useSharedDatabase(stage)
+  await ledger.place('c', { count: 7, delayMs: DAY_MS })
   await machines.run('projects', 'delete', 'shop', '--delete-data', '--yes')
   assert.deepEqual(await ledger.listed(), [])
   ledger.confirmed.splice(-7)
@@ -255,22 +244,20 @@ async function deleteProject({ machines, ledger }: Stage): Promise<void> {
 /** Waits until all tasks have moved there. */
 async function useDatabase({ ledger }: Stage): Promise<void> {
   await ledger.whole()
-  if (!ledger.hasKey) await ledger.deploy(true)
-  await untilStored(ledger, true)
+  if (!ledger.hasOwnDatabase) await ledger.deploy(true)
+  await untilStored(ledger, ledger.database)
 }
 
-async function useDisks({ ledger }: Stage): Promise<void> {
+async function useSharedDatabase({ ledger }: Stage): Promise<void> {
   await ledger.whole()
-  if (ledger.hasKey) await ledger.deploy(false)
-  await untilStored(ledger, false)
+  if (ledger.hasOwnDatabase) await ledger.deploy(false)
+  await ledger.whole(SHARED)
+  await untilStored(ledger, SHARED)
 }
 
-async function untilStored(ledger: TaskLedger, isInDatabase: boolean): Promise<void> {
+async function untilStored(ledger: TaskLedger, database: string): Promise<void> {
   await eventually(
-    async () => {
-      const listed = await ledger.listed('--limit', '100000')
-      return listed.filter((task) => task.startsWith(ledger.database) !== isInDatabase)
-    },
+    async () => (await ledger.rows('--limit', '100000')).filter((row) => row.database !== database),
     ({ length }) => length === 0,
   )
 }

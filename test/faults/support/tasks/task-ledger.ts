@@ -86,7 +86,7 @@ export class TaskLedger {
   readonly #machines: Machines
   readonly #file: string
   #last = 0
-  #hasKey = false
+  #hasOwnDatabase = false
 
   constructor(machines: Machines) {
     const { cwd } = machines.cli
@@ -103,26 +103,26 @@ export class TaskLedger {
     for (const path of [cwd, join(cwd, 'ledger'), this.#file]) chmodSync(path, 0o777)
   }
 
-  /** Whether `tasks: db` is in effect, and is not about to be removed. */
-  get hasKey(): boolean {
-    return this.#hasKey
+  /** Whether the last deploy has listed the project's database. */
+  get hasOwnDatabase(): boolean {
+    return this.#hasOwnDatabase
   }
 
-  async deploy(hasKey: boolean, ...flags: string[]): Promise<string> {
+  /** @param hasOwnDatabase false to leave the database out of the file. It keeps running, and its tasks move to that of the cluster */
+  async deploy(hasOwnDatabase: boolean, ...flags: string[]): Promise<string> {
     const { cli, run } = this.#machines
-    const file = { name: 'shop', ...(hasKey && { tasks: 'db' }), services: this.services }
+    const { db: _db, ...others } = this.services
+    const file = { name: 'shop', services: hasOwnDatabase ? this.services : others }
     write(cli.cwd, { 'shop/p2p.yaml': JSON.stringify(file) })
 
-    this.#hasKey &&= hasKey
-    const output = await run('deploy', 'shop', '--healthy-for', '1s', ...flags)
-    this.#hasKey = hasKey
-    return output
+    this.#hasOwnDatabase = hasOwnDatabase
+    return run('deploy', 'shop', '--healthy-for', '1s', ...flags)
   }
 
   /** Waits until the database tolerates a failure. @returns the primary's node */
-  async whole(): Promise<string> {
+  async whole(database = this.database): Promise<string> {
     const status = await eventually(
-      () => this.#machines.get<ApiDeploymentStatus>(`/api/deployments/${this.database}`),
+      () => this.#machines.get<ApiDeploymentStatus>(`/api/deployments/${database}`),
       (found) => found?.replication?.failures_tolerated === 1,
     )
     return status?.replication?.copies[0]?.node_id as string
@@ -151,15 +151,13 @@ export class TaskLedger {
     return confirmed
   }
 
-  /** Keeps a client busy on each machine during the work. Without the key, an event may be lost. */
+  /** Keeps a client busy on each machine during the work. */
   async orderDuring(next: () => Order, work: () => Promise<unknown>): Promise<void> {
     const ended = new AbortController()
     const clients = NODES.map(async (nodeId) => {
       for (; !ended.signal.aborted; await pause(300)) {
-        const order = next()
-        const hadKey = this.#hasKey
-        const result = await this.order(nodeId, order)
-        if (Array.isArray(result) && (!order.isEvent || (hadKey && this.#hasKey))) this.confirmed.push(...result)
+        const result = await this.order(nodeId, next())
+        if (Array.isArray(result)) this.confirmed.push(...result)
       }
     })
     await work().finally(() => ended.abort())
@@ -191,9 +189,13 @@ export class TaskLedger {
 
   /** Returns the IDs that `p2p tasks` lists. */
   async listed(...flags: string[]): Promise<string[]> {
+    return (await this.rows(...flags)).map(({ task }) => task)
+  }
+
+  async rows(...flags: string[]): Promise<{ task: string; database?: string }[]> {
     const { stdout, stderr } = await this.#machines.attempt('tasks', '--output', 'json', ...flags)
     assert.notEqual(stdout, '', stderr)
-    return (JSON.parse(stdout) as { task: string }[]).map(({ task }) => task)
+    return JSON.parse(stdout) as { task: string; database?: string }[]
   }
 
   /** Makes all waiting tasks due. */

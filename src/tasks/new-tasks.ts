@@ -11,7 +11,7 @@ import type { TaskDestination } from './contract/task-transfer.ts'
 import { sendToOlderNode } from './older-nodes.ts'
 import type { RequestLimit, StoreRequests } from './store-requests.ts'
 import type { TaskAdmission } from './task-admission.ts'
-import { digestOf, type NewTask, type TaskRequest } from './task.ts'
+import { namedId, type NewTask, type TaskRequest } from './task.ts'
 
 /** How long a request waits for its project's store. This covers a failover, and ends before the caller's own 30 s do. */
 export const STORE_MS_MAX = 25_000
@@ -75,7 +75,7 @@ export class NewTasks {
     const id =
       request.name === undefined
         ? Math.floor(addedMs / 1_000).toString(36) + this.#instance + newSpanId(random).slice(0, 12)
-        : digestOf(scopes.of(request.service)?.project, request.projectId, request.method, request.name)
+        : namedId(scopes.of(request.service)?.project, request)
     return { id, request, params, addedMs, dueMs: addedMs + delayMs }
   }
 

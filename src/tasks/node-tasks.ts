@@ -17,7 +17,7 @@ import { TaskRunner, type TaskRunnerNeeds } from './runner/task-runner.ts'
 import { StoreRequests, type StoreRequestsNeeds } from './store-requests.ts'
 import { TaskAdmission } from './task-admission.ts'
 import { TaskFinder } from './task-finder.ts'
-import type { NewTask, Task, TaskRequest } from './task.ts'
+import { namedId, type NewTask, type Task, type TaskRequest } from './task.ts'
 
 /** No task starts while a batch is on its way, so a move gives up early. */
 const MOVE_BATCH_MS_MAX = 10_000
@@ -143,9 +143,9 @@ export class NodeTasks implements Component {
 
     const owner = this.queues.database(database)?.scope
     const mover: TaskMover = {
-      requestOf: ({ request }) => {
+      requestOf: ({ id, request }) => {
         if (!request || isReservedName(request.service)) return undefined
-        if (owner) return this.#leavingProject(owner, request)
+        if (owner) return this.#leavingProject(owner, id, request)
         // A project must not get the tasks of a deleted one.
         return project && (request.projectId ?? project.id) !== project.id ? undefined : request
       },
@@ -190,11 +190,13 @@ export class NodeTasks implements Component {
   }
 
   /** The other stores trust their tasks, so one that the project's rule refuses stays where it is. */
-  #leavingProject(scope: ProjectScope, request: TaskRequest): TaskRequest | undefined {
+  #leavingProject(scope: ProjectScope, id: string, request: TaskRequest): TaskRequest | undefined {
     try {
-      const { isToSibling } = this.#admission.admitFromProject(scope, request)
+      const { isToSibling, isForeign } = this.#admission.admitFromProject(scope, request)
       const targetId = scope.services.includes(serviceOf(request.method)) ? scope.id : request.targetId
-      return { ...request, isToSibling, projectId: scope.id, targetId }
+      const leaving = { ...request, isToSibling, isForeign, projectId: scope.id, targetId }
+      // It must not take the ID that another project's task would get.
+      return /^[\da-f]{24}$/.test(id) && id !== namedId(scope.project, leaving) ? undefined : leaving
     } catch {
       return undefined
     }

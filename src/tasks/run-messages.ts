@@ -5,8 +5,8 @@ import { NAME, SUSPICION, TASK_ID, TASK_REQUEST } from './task-schemas.ts'
 
 const METHODS = z.array(NAME).max(4_096)
 
-/** Identifies an attempt. `runs` is that of the task's status when it began. */
-const ASSIGNMENT = z.object({ token: z.number(), task: TASK_ID, method: NAME, runs: z.int() })
+/** Identifies an attempt. `runs` and `signals` are those of the task's status when it began. */
+const ASSIGNMENT = z.object({ token: z.number(), task: TASK_ID, method: NAME, runs: z.int(), signals: z.int() })
 
 const START = ASSIGNMENT.extend({
   request: TASK_REQUEST,
@@ -52,7 +52,7 @@ const OFFER = z.object({
 })
 export type Offer = z.infer<typeof OFFER>
 
-const HELD = ASSIGNMENT.extend({ startedMs: z.number(), signals: z.int(), stamp: z.number() })
+const HELD = ASSIGNMENT.extend({ startedMs: z.number(), stamp: z.number() })
 export type HeldAttempt = z.infer<typeof HELD>
 
 const EVENT = z.object({

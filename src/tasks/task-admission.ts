@@ -54,7 +54,10 @@ export class TaskAdmission {
     const { scopes } = this.#needs
     const scope = scopes.of(service)
     if (scope) scopes.requireAllowed(scope, service, method)
-    return { isToSibling: request.isToSibling ?? isSibling(scope, service, serviceOf(method)) }
+    return {
+      isToSibling: request.isToSibling ?? isSibling(scope, service, serviceOf(method)),
+      isForeign: request.isForeign ?? false,
+    }
   }
 
   /** Checks a task from a project's database. The project can write to that, so a task gets only the project's own rights. */

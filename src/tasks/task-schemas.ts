@@ -20,6 +20,7 @@ export const TASK_REQUEST = z.object({
   isToSibling: z.boolean().optional(),
   projectId: NAME.optional(),
   targetId: NAME.optional(),
+  isForeign: z.boolean().optional(),
   name: USER_TEXT.optional(),
   key: USER_TEXT.optional(),
   subject: z.object({ user: SUBJECT_TEXT, tenant: SUBJECT_TEXT, language: SUBJECT_TEXT }).partial().optional(),

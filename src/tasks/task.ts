@@ -17,6 +17,8 @@ export interface TaskRequest {
   /** The `ProjectScope.id` of the task's origin, and that of the method, as far as they were known. */
   projectId?: string | undefined
   targetId?: string | undefined
+  /** Set if it has been in a store that another project than its method's could write to. */
+  isForeign?: boolean | undefined
   /** The options `id` and `key`, as the user wrote them. */
   name?: string | undefined
   key?: string | undefined
@@ -140,6 +142,11 @@ export function isFinished(state: StoredState): boolean {
 /** Returns 24 hex digits that stand for these texts. Users' text is hashed where it is indexed, so that it may have any length and character. */
 export function digestOf(...texts: (string | undefined)[]): string {
   return hash('sha256', JSON.stringify(texts)).slice(0, 24)
+}
+
+/** Returns the ID of a task that has the option `id`. */
+export function namedId(project: string | undefined, { projectId, method, name }: TaskRequest): string {
+  return digestOf(project, projectId, method, name)
 }
 
 /** A tenant is stored as JSON, because PostgreSQL's text cannot hold every character. */

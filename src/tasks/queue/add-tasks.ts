@@ -71,7 +71,11 @@ export function addTasks(
     if (isOnlyIfKnown && !hasKey && fresh.length === tasks.length) return false
 
     for (const task of fresh) requireRoom(needs, records, task)
-    for (const task of fresh) if (!records.get(task.id)) add(records, task, nowMs)
+    for (const task of tasks) {
+      const known = records.get(task.id)
+      if (known) records.confirm(known)
+      else add(records, task, nowMs)
+    }
     return true
   }
 
@@ -87,7 +91,7 @@ function add(records: TaskRecords, { id, request, params, past, ...times }: NewT
 
   const task: Task = {
     id,
-    seq: past?.seq || records.nextSeq(),
+    seq: records.seqOf(past?.seq),
     method: request.method,
     origin: originOf(request),
     tenant: tenantColumn(request.subject?.tenant),
@@ -103,7 +107,6 @@ function add(records: TaskRecords, { id, request, params, past, ...times }: NewT
     params,
     result: past?.result,
   }
-  records.nextSeq(task.seq)
   records.add(task)
   for (const [index, entry] of past?.history.entries() ?? [])
     records.append(task, entry, entry.kind === 'signal' ? String(index) : entry.name)

@@ -29,7 +29,7 @@ export interface EndedAttempt {
   node: string | undefined
   startedMs: number
   endedMs: number
-  /** The number of signals that the attempt has seen. */
+  /** The task's count of signals when the attempt began. */
   signals: number
   hasSavedStep: boolean
 }

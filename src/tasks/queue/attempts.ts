@@ -14,7 +14,8 @@ export interface Assigned {
   readonly startedMs: number
   /** Undefined if the queue no longer wants it. It then only keeps the next attempt from overlapping it. */
   task: Task | undefined
-  signals: number
+  /** That of the task's status when it began. */
+  readonly signals: number
   /** Whether the runner is known to have got it. */
   isDelivered: boolean
   hasPlace: boolean
@@ -67,7 +68,7 @@ export class Attempts {
       link,
       startedMs: nowMs,
       task,
-      signals: 0,
+      signals: task.status.signals ?? 0,
       isDelivered: false,
       hasPlace: true,
     })

@@ -74,7 +74,9 @@ export function signalTask({ records, nowMs }: ChangeNeeds, task: Task, { id, na
 
   status.signals = (status.signals ?? 0) + 1
   records.append(task, entry, id)
-  if (state === 'sleeping' && status.waits?.some(({ signal }) => signal === name))
-    records.setState(task, 'ready', nowMs)
+  const isAwaited = status.waits?.some(({ signal }) => signal === name) ?? false
+  if (isAwaited && state === 'sleeping') records.setState(task, 'ready', nowMs)
+  // A sleeping task that has just moved here is blocked until it has its key again.
+  else if (isAwaited && state === 'blocked') records.setState(task, 'blocked', nowMs)
   else records.save(task)
 }

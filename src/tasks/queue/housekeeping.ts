@@ -51,7 +51,9 @@ export class Housekeeping {
   /** A key is passed on in the commit after the one that frees it, so the previous queue may have stopped in between. */
   async recover(): Promise<void> {
     const { store, records } = this.#needs
-    const rows = await store.search<{ key: string }>("SELECT DISTINCT key FROM tasks WHERE state = 'blocked'")
+    const rows = await store.search<{ key: string }>(`
+      SELECT DISTINCT key FROM tasks AS blocked
+      WHERE state = 'blocked' AND NOT EXISTS (SELECT 1 FROM tasks WHERE ${HOLDS_KEY} AND key = blocked.key)`)
     for (const { key } of rows) records.freedKeys.add(key)
   }
 

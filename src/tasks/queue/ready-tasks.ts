@@ -37,16 +37,16 @@ export class ReadyTasks {
 
   static async read(store: TaskStore): Promise<ReadyTasks> {
     const ready = new ReadyTasks(store)
-    const rows = await store.search<{ method: string; tenant: string; first: number; last: number }>(
-      "SELECT method, tenant, min(turn) AS first, max(turn) AS last FROM tasks WHERE state = 'ready' AND method IS NOT NULL GROUP BY method, tenant",
+    const isReady = "FROM tasks WHERE state = 'ready' AND method IS NOT NULL"
+    const firsts = await store.search<Pick<Task, 'method' | 'turn'>>(
+      `SELECT method, min(turn) AS turn ${isReady} GROUP BY method`,
+    )
+    const lasts = await store.search<Pick<Task, 'method' | 'tenant' | 'turn'>>(
+      `SELECT method, tenant, max(turn) AS turn ${isReady} GROUP BY method, tenant ORDER BY count(*) DESC LIMIT ${TENANTS_MAX / 2}`,
     )
 
-    for (const { method, tenant, first, last } of rows) {
-      const lane = ready.#laneOf(method)
-      lane.turn = lane.cursor ? Math.min(lane.turn, first) : first
-      lane.cursor = { turn: -1, seq: 0 }
-      if (lane.turns.size < TENANTS_MAX) lane.turns.set(tenant, last)
-    }
+    for (const { method, turn } of firsts) Object.assign(ready.#laneOf(method), { turn, cursor: { turn: -1, seq: 0 } })
+    for (const { method, tenant, turn } of lasts) ready.#laneOf(method).turns.set(tenant, turn)
     return ready
   }
 

@@ -8,6 +8,8 @@ import type { TaskCounts } from './task-counts.ts'
 
 /** The start of 2020. Microseconds since then have 15 digits until 2051. */
 const SEQ_EPOCH_MS = 1_577_836_800_000
+/** An hour. */
+const SEQ_AHEAD_MAX = 3_600_000_000
 
 export interface TaskRecordsNeeds {
   clock: Clock
@@ -36,6 +38,7 @@ export class TaskRecords {
   #history: HistoryRow[] = []
   #queueRecord: string[] = []
   #lastSeq = 0
+  #hasWritten = false
 
   constructor(needs: TaskRecordsNeeds) {
     this.#needs = needs
@@ -45,6 +48,15 @@ export class TaskRecords {
   nextSeq(atLeast = 0): number {
     const fromClock = Math.floor(this.#needs.clock.wallMs() - SEQ_EPOCH_MS) * 1_000
     return (this.#lastSeq = Math.max(this.#lastSeq + 1, atLeast + 1, fromClock))
+  }
+
+  /** Returns the position of a new task. One from another store keeps its own, unless that is implausible. */
+  seqOf(given: number | undefined): number {
+    const next = this.nextSeq()
+    if (!given || given < 0 || given > next + SEQ_AHEAD_MAX) return next
+
+    this.nextSeq(given)
+    return Math.floor(given)
   }
 
   async load(ids: readonly string[]): Promise<void> {
@@ -93,6 +105,11 @@ export class TaskRecords {
   save(task: Task): void {
     this.#needs.ready.remove(task)
     if (!this.#added.has(task)) this.#changed.add(task)
+  }
+
+  /** Makes sure that a stored task is durable. The previous queue's last commit may never have reached a standby, but any later one takes it along. */
+  confirm(task: Task): void {
+    if (!this.#hasWritten) this.save(task)
   }
 
   /** Keeps an unchanged task from starting, because it is running already. */
@@ -160,7 +177,10 @@ export class TaskRecords {
     this.#history = []
     this.#queueRecord = []
 
-    if (Object.values(changes).some(({ length }) => length > 0)) await this.#needs.store.write(changes)
+    if (Object.values(changes).some(({ length }) => length > 0)) {
+      await this.#needs.store.write(changes)
+      this.#hasWritten = true
+    }
     return { changed, deleted: changes.deleted }
   }
 

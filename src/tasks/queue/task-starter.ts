@@ -152,13 +152,13 @@ export class TaskStarter {
       )
 
     const { runs = 0, attempts = 0, waits = [], suspicion } = task.status
-    attempt.signals = history.filter(({ kind }) => kind === 'signal').length
     attempt.link.start(
       {
         token: attempt.token,
         task: task.id,
         method: task.method,
         runs,
+        signals: attempt.signals,
         request: { ...request, isToSibling: rights.isToSibling, projectId: rights.projectId ?? request.projectId },
         params,
         attempt: attempts + 1,

@@ -159,14 +159,14 @@ export class QueueSession<Attempt extends KeptAttempt> {
   }
 }
 
-export function assignmentOf({ token, task, method, runs, nowMs, history }: TaskStart): KeptAttempt['assignment'] {
+export function assignmentOf({ token, task, method, runs, signals, nowMs }: TaskStart): KeptAttempt['assignment'] {
   return {
     token,
     task,
     method,
     runs,
     startedMs: nowMs,
-    signals: history.filter(({ kind }) => kind === 'signal').length,
+    signals,
   }
 }
 

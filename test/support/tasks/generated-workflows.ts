@@ -28,12 +28,15 @@ interface Workflow {
   runs: Map<string, number>
   saved: Set<string>
   failed: Map<string, number>
+  begins: number
   returns: number
 }
 
 /** `interruptions` never cost an instance, so nothing at all may repeat. With `losses`, work that was not saved may. */
 export type Faults = 'none' | 'interruptions' | 'losses' | 'restores'
 
+/** Far more than a workflow's steps and faults can explain. */
+const BEGINS_MAX = 60
 const CLIENTS = 6
 const TASKS_PER_CLIENT = 8
 
@@ -114,6 +117,7 @@ class WorkflowRun {
         runs: new Map(),
         saved: new Set(),
         failed: new Map(),
+        begins: 0,
         returns: 0,
       }
       this.#workflows.push(workflow)
@@ -201,6 +205,8 @@ class WorkflowRun {
       return value
     }
     this.#checkOrder(workflow)
+    if (++workflow.begins === BEGINS_MAX) this.#violations.push(`${workflow.number} keeps waking up`)
+    if (workflow.begins >= BEGINS_MAX) return []
 
     for (const [index, operation] of workflow.operations.entries()) {
       const name = `${index}`

@@ -4,7 +4,7 @@ import { DAY_MS, delay, HOUR_MS, MINUTE_MS } from '../../../src/base/time.ts'
 import type { MethodCall } from '../../../src/service/index.ts'
 import type { AnyMethodDefinition } from '../../../src/service/sdk/method.ts'
 import { listTasks } from '../../../src/tasks/task-listing.ts'
-import { DATABASE, TaskWorld, type WorldInstance } from '../../support/tasks/task-world.ts'
+import { DATABASE, SERVICE, TaskWorld, type WorldInstance } from '../../support/tasks/task-world.ts'
 
 type Handler = (params: { n: number }, call: MethodCall, instance: WorldInstance) => unknown
 
@@ -185,4 +185,21 @@ test('a list has every task once, across its pages', async (t) => {
 
   assert.deepEqual(listed.map(({ task }) => task).sort(), tasks.sort())
   assert.equal(listed.filter(({ state }) => state === 'running').length, 8)
+})
+
+test('a signal that is sent again counts once, and does not keep its task awake', async (t) => {
+  let runs = 0
+  const { world, queueMany, get } = await startWorld(t, async (_, { task }) => {
+    if (++runs > 5) return
+    await task.waitFor('paid')
+    await task.waitFor('paid')
+  })
+  const [task = ''] = await queueMany(1)
+  const use = { task, services: [SERVICE], isOutsideProjects: false, signal: { id: 'one', name: 'paid', data: '1' } }
+  const send = () => world.until(world.tasksOn('a').requests.use('a', use, assert.fail as never))
+  await send()
+  await send()
+
+  await world.clock.run(MINUTE_MS)
+  assert.partialDeepStrictEqual(await get(task), { state: 'sleeping', waitsFor: ['paid'] })
 })

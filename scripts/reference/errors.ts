@@ -9,6 +9,7 @@ const TOPICS = {
   'Enrolment and certificates': /^P2P_PKI_/,
   'Transport, network and cache': /^P2P_(?:TRANSPORT|NETWORK|CACHE)_/,
   'Calls and services': /^P2P_(?:RPC|SERVICE)_/,
+  Tasks: /^P2P_TASK_/,
   Authentication: /^P2P_AUTH_/,
   HTTP: /^P2P_HTTP_/,
   'Deployments, artifacts and bundles': /^P2P_(?:DEPLOY|ARTIFACT|BUNDLE)_/,

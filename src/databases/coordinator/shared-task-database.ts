@@ -113,6 +113,14 @@ export class SharedTaskDatabase {
     return this.#failure ?? `${SERVICE} has yet to be created`
   }
 
+  /** Whether the database is starting, or can be created now. */
+  isExpected(): boolean {
+    const { state, places } = this.#needs
+    const plan = state.plan(SERVICE)
+    if (plan) return places.isShared(SERVICE) && plan.rollout.state !== 'failed'
+    return this.#failure === undefined && 'version' in this.#prospect()
+  }
+
   /** Says that a deploy which needs the database will create it. */
   notes(): string[] {
     const prospect = this.#needs.state.plan(SERVICE) ? undefined : this.#prospect()

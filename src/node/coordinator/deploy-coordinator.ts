@@ -182,7 +182,8 @@ export function createDeployCoordinator(
   const messaging = new ClusterMessagingStore(store)
   const reports = (): ReturnType<Reconciler['reports']> => reconciler.reports()
   const messagingNeeds = { state, records, messaging, reports }
-  const places = new TaskPlaces({ ...messagingNeeds, membership })
+  const expectsSharedDatabase = (): boolean => sharedDatabase.isExpected()
+  const places = new TaskPlaces({ ...messagingNeeds, membership, expectsSharedDatabase })
   const scopes = new ProjectScopes({ ...needs, ...messagingNeeds, places, confinement, runningOperations })
   const accessNeeds = { ...needs, log, state, records, callers, scopes, confinement, isPreview, onChange }
   const grants = new ProjectGrants(accessNeeds)

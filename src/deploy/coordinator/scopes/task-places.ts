@@ -17,6 +17,8 @@ export interface TaskPlacesNeeds {
   records: ProjectStore
   messaging: Pick<ClusterMessagingStore, 'get'>
   membership: Pick<Membership, 'members' | 'get'>
+  /** Whether the cluster's own database is starting, or can be created now. */
+  expectsSharedDatabase: () => boolean
 }
 
 /** Derives the databases and nodes of a {@link TaskPlan} from the cluster's state. `TaskPlaceRecorder` stores what it must remember. */
@@ -131,7 +133,13 @@ export class TaskPlaces {
 
     const plans = project === undefined ? [] : unorderedPlansOf(project, state.plans())
     if (plans.some((plan) => isPreview(deploymentOf(plan)))) return own
-    return this.#usable(project, SHARED_TASK_DATABASE) ?? own
+
+    const current = this.#usable(project, SHARED_TASK_DATABASE) ?? own
+    if (current) return current
+
+    // The tasks in a database that has left the file must not pass through the disks on their way to the cluster's.
+    const previous = this.#usable(project, this.storedOf(project)?.ownDatabase)
+    return previous && this.#needs.expectsSharedDatabase() ? previous : undefined
   }
 
   /** A database gets tasks once it has run, so that a deploy which adds it, or fails to, holds none up. */

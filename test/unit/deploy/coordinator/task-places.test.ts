@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { TaskPlan } from '../../../../src/base/services/scope.ts'
+import { SharedTaskDatabase } from '../../../../src/databases/coordinator/shared-task-database.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import { Shop, type ShopFile } from './shop-file.ts'
 
@@ -62,6 +63,16 @@ test('a guess among several databases is announced, and stays when the file chan
   await deploy(shop, { archive: DB, stats: DB, main: DB }, { tasks: 'shop-stats' })
   await deploy(shop, { archive: DB, stats: DB, main: DB })
   assert.deepEqual(placesOf(shop), ['shop-stats', '(shop-main)'])
+})
+
+test("a database that leaves the file keeps the tasks only while the cluster's own is on its way", async (t) => {
+  const shop = await startShop(t)
+  await deploy(shop, { db: DB })
+  await deploy(shop, {})
+  assert.deepEqual(placesOf(shop), ['(shop-db)', 'c1'])
+
+  t.mock.method(SharedTaskDatabase.prototype, 'isExpected', () => true)
+  assert.equal(shop.leader.scopes.places.databaseOf('shop')?.service, 'shop-db')
 })
 
 test('a rollback keeps a guessed database only once it has had tasks', async (t) => {

@@ -11,7 +11,7 @@ export interface NodeRunner {
    */
   runSelectedRelease(stateDirectory: string, say: (text: string) => void): Promise<void>
   /** Reloads the node that uses this state directory, and waits until it is ready again. @throws {CliError} */
-  requestReload(stateDirectory: string): Promise<void>
+  requestReload(stateDirectory: string, onWait?: (text: string) => void): Promise<void>
   createStorageTools(): StorageTools
   /** If the file is in a git repository, adds it to that repository's local exclude list. */
   keepOutOfRepository(file: string): Promise<void>

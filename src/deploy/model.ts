@@ -64,6 +64,8 @@ export interface NodePlan {
   held?: readonly string[]
   /** Those of them that a rollout keeps stopped. Its deadlines limit the wait. */
   updating?: readonly string[]
+  /** Services that have left this node, and whose instances may finish their work there. Any other is stopped. */
+  finishing?: readonly string[]
   isDraining: boolean
   /** Leases that this node holds or witnesses. Present, even if empty, while the coordinator needs reports on this node's leases. */
   leases?: readonly Lease[]

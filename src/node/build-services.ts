@@ -1,5 +1,4 @@
 import { z } from 'zod'
-import type { Component } from '../base/component.ts'
 import { type ControlStore, getJson, jsonValue, put } from '../base/store/control-store.ts'
 import { VERSION } from '../base/version.ts'
 import { nodePaths } from '../config/index.ts'
@@ -7,6 +6,7 @@ import { PortGuard, ServiceManager, ShimListeners, type StoppedServices } from '
 import { bothListeners, requireService, method, type ServiceDefinition } from '../service/index.ts'
 import { diskFacts, systemClock as clock, systemFiles as files, systemRandom as random } from '../platform/index.ts'
 import { UseTunnels, OpenTunnels, type PortConnector } from '../gateway/index.ts'
+import type { NodeTasks } from '../tasks/index.ts'
 import { createLogCollectorService } from '../telemetry/index.ts'
 import type { LazyCoordination } from './control/lazy-coordination.ts'
 import { createDeployments, type DeploymentComponents } from './services/deployments.ts'
@@ -31,7 +31,7 @@ export interface BuiltNode extends ClusterAccess {
   services: ServiceManager
   deployments: DeploymentComponents
   metrics: Metrics
-  tasks: Component
+  tasks: NodeTasks
   gatewayParts: GatewayParts
   connectToPort: PortConnector
   programCalls: Pick<ProgramCalls, 'drain'>

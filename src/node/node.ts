@@ -17,6 +17,11 @@ export interface RunningNode {
   readonly services: ServiceHost
   /** Returns the maximum time that the services and the gateway may take to stop. */
   stopMsMax(): number
+  /**
+   * Takes no more tasks, and lets running work finish for a limited time, while the node goes on serving. Call it before {@link stop}.
+   * @param signal ends the wait
+   */
+  finishWork(onWait: (text: string, limitMs: number) => void, signal: AbortSignal): Promise<void>
   /** Leaves the cluster and stops all components in reverse start order. */
   stop(): Promise<void>
 }
@@ -44,6 +49,12 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
       failed: node.vault.failed,
       services: node.services.host,
       stopMsMax: () => HAND_OVER_MS.finish + node.services.host.stopMsMax() + node.gatewayParts.stopMsMax(),
+      async finishWork(onWait, signal) {
+        void node.tasks.runner.finish()
+        await node.services.finishWork(onWait, signal)
+        // The outcomes must be stored while their database runs, and before the queues see this node leave.
+        await node.tasks.stop()
+      },
       async stop() {
         if (options.shim?.isKeeping) {
           // The requests that are finishing may still make calls.

@@ -33,7 +33,7 @@ import {
   releaseAfterRestart,
   restartWithSelectedRelease,
 } from '../upgrades/agent/selected-release.ts'
-import { acceptReloads } from '../upgrades/agent/reload.ts'
+import { acceptReloads, type ReloadStatus } from '../upgrades/agent/reload.ts'
 import { fixedSettings, problemOfSuccessor } from './upgrade/successor-check.ts'
 import type { Unlock } from './unlock.ts'
 import { NodeProjects } from './services/node-projects.ts'
@@ -125,6 +125,8 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
     onRestart: (reason) => restart.abort(new Error(reason)),
     problemOfSuccessor: configSources && ((release) => problemOfSuccessor(config, configSources, release)),
   })
+  let reloads: Promise<ReloadStatus | undefined> | undefined
+  const onWait = (text: string, limitMs: number): void => void reloads?.then((status) => status?.waiting(text, limitMs))
   const onStarted = (services: ServiceHost): void => {
     const { cannotRestart = NO_SHIM } = options
     const obstacle = async (): Promise<string | undefined> => {
@@ -138,14 +140,14 @@ async function runLogged(options: RunNodeOptions): Promise<number> {
     }
     const reload = (): void => restart.abort(new Error('reloading'))
     shim?.send('ready', {})
-    if (configSources) void acceptReloads({ log, config, hasShim: !!shim, obstacle, restart: reload })
+    if (configSources) reloads = acceptReloads({ log, config, hasShim: !!shim, obstacle, restart: reload })
     options.onStarted?.(services)
   }
   const staleParts = findStaleParts && (async () => findStaleParts(installedDirectory(), program.installed))
   let exitCode: number
   try {
     exitCode = await runUntilStopped(
-      { ...options, onStarted },
+      { ...options, onStarted, onWait },
       log,
       { logMemory, logSpool, projects, traces, otlp, program, shim, staleParts },
       { crashed: strays.signal, restart: restart.signal },
@@ -188,7 +190,7 @@ function usesExternalTls({ alerts, oidc, acme, otlp, redisUrl, etcd }: NodeConfi
 }
 
 async function runUntilStopped(
-  options: RunNodeOptions,
+  options: RunNodeOptions & { onWait: Parameters<RunningNode['finishWork']>[0] },
   log: Logger,
   retained: Pick<
     NodeOptions,
@@ -210,10 +212,12 @@ async function runUntilStopped(
   saveMemoryWhileIdle(systemClock)
   limitHeapGrowth(systemClock)
   options.onStarted?.(node.services)
-  const reason = await waitForStop(AbortSignal.any([signal, restart]), AbortSignal.any([node.failed, crashed]))
+  const failed = AbortSignal.any([node.failed, crashed])
+  const reason = await waitForStop(AbortSignal.any([signal, restart]), failed)
   onEvent({ type: 'stopping', reason: reason.text })
   log.info('Stopping', { reason: reason.text })
   try {
+    if (!failed.aborted && !options.development) await node.finishWork(options.onWait, failed)
     await withTimeLimit(node.stop(), node.stopMsMax() + STOP_MS_MAX)
   } catch (error) {
     log.error('Node did not stop cleanly', { error })

@@ -313,6 +313,11 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
     return this.#settled()
   }
 
+  /** @see NodeServiceHost.finishWork */
+  finishWork(...request: Parameters<NodeServiceHost['finishWork']>): Promise<void> {
+    return this.#host.finishWork(...request)
+  }
+
   /** Call this before the node process restarts while services continue. Makes new requests wait, and lets the others finish. */
   prepareRestart(): Promise<void> {
     return this.#host.prepareRestart()
@@ -431,7 +436,7 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
     const privateMethods = advertised.filter(({ isPublic }) => !isPublic).flatMap(namesOf)
     const formerNames = advertised.flatMap((method) => method.formerNames ?? [])
     const scope = this.scopes.of(service.name)
-    const isExpected = !(service instanceof InstancePool && service.isStopped)
+    const isExpected = !(service instanceof InstancePool && (service.isStopped || service.spec.instances === 0))
     const events = this.#events.patternsOf(service.name, isExpected)
     const record = service.record()
     record.methods = methods.filter(({ isPublic }) => isPublic).flatMap(namesOf)

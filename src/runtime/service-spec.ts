@@ -2,6 +2,7 @@ import type { SecretMask } from '../base/secrets/secret-mask.ts'
 import type { FailureCause } from '../base/services/failure-cause.ts'
 import type { Duplex, Readable, Writable } from 'node:stream'
 import type { ServiceKind } from '../base/services/service-name.ts'
+import type { RunningWork } from '../base/services/running-work.ts'
 import type { SilenceReport } from '../base/services/silence.ts'
 import type { UsedDatabases } from '../base/services/used-database.ts'
 import type { Uses } from '../base/services/uses.ts'
@@ -135,6 +136,16 @@ export interface InstanceFacts {
   isWeb?: true
 }
 
+/** An instance that has been replaced. It takes nothing new, and exits when its work has finished. */
+export type FinishingInstance = Pick<InstanceFacts, 'id' | 'generation'> & RunningWork
+
+export interface HostDeployOptions {
+  signal?: AbortSignal | undefined
+  readyTimeoutMs?: number | undefined
+  /** Set if the running version is being taken back. If it has to stop first, its work gets only a few seconds. */
+  isRollback?: boolean | undefined
+}
+
 /** One service as this node runs it. */
 export interface ServiceState {
   name: string
@@ -157,6 +168,9 @@ export interface ServiceState {
   unreachableUses?: string[]
   pages?: NodePageReport
   instances: InstanceFacts[]
+  finishing?: FinishingInstance[]
+  /** Set while an update waits for the work of instances that have to stop first. */
+  awaitedWork?: RunningWork & { limitMs: number }
 }
 
 /** A command that a user runs in a service's environment. */
@@ -246,11 +260,11 @@ export interface ServiceHost {
   onChange(listener: () => void): () => void
   /**
    * Runs `spec`, replacing any instances with the same name. The manifest's `update.order` decides whether the new instances start before or
-   * after the old ones drain and exit. Also applies changes to only `instances`, `config` or `secrets`.
+   * after the old ones drain and exit. An old instance may still be `finishing` afterwards. Also applies changes to only `instances`, `config` or `secrets`.
    * @throws {RpcError} P2P_SERVICE_START_FAILED if the new instances do not become ready, in which case the old ones keep running;
    * P2P_SERVICE_LOAD_FAILED; P2P_SERVICE_PERMISSION_DENIED
    */
-  deploy(spec: ServiceSpec, options?: { signal?: AbortSignal; readyTimeoutMs?: number }): Promise<void>
+  deploy(spec: ServiceSpec, options?: HostDeployOptions): Promise<void>
   /**
    * Announces that a service is about to start on this node. Calls to the service then wait, for a limited time, instead of failing.
    * @returns a function to call once the service has started or failed
@@ -280,6 +294,11 @@ export interface ServiceHost {
   isBlocked(name: string): boolean
   /** Stops and removes a deployed service. If this node has a local service folder with the same name, the service in that folder runs again. */
   remove(name: string): Promise<void>
+  /**
+   * Lets the instances of a service that is leaving this node finish their work, if they have any. Call it again when they have changed.
+   * @returns false once the service can be removed without interrupting anything
+   */
+  retire(name: string): Promise<boolean>
   /** @throws {RpcError} P2P_SERVICE_NOT_FOUND */
   stop(name: string): Promise<void>
   /** @throws {RpcError} P2P_SERVICE_NOT_FOUND, P2P_SERVICE_START_FAILED */

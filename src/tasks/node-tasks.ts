@@ -23,7 +23,7 @@ import { namedId, type NewTask, type Task, type TaskRequest } from './task.ts'
 const MOVE_BATCH_MS_MAX = 10_000
 /** The limit of a message between a queue and a runner. A report waits for a commit. */
 const RUN_MESSAGE_MS_MAX = 30_000
-/** How long a node that is stopping waits for its attempts. */
+/** How long a node that is stopping waits for the queues to confirm its last outcomes. */
 const FINISH_MS_MAX = 5_000
 /** The most that a report may list. */
 const QUEUES_MAX = 512
@@ -59,6 +59,7 @@ export class NodeTasks implements Component {
   readonly #closing = new AbortController()
   readonly #unsubscribe: (() => void)[] = []
   #knowsDisk = false
+  #stopped: Promise<void> | undefined
 
   constructor(needs: NodeTasksNeeds, identity: NodeIdentity) {
     const { nodeId } = identity
@@ -94,9 +95,9 @@ export class NodeTasks implements Component {
     this.queues.existing(undefined).then(known, known)
   }
 
-  /** Lets the running attempts finish, for a short time. The queues stay open until {@link close}, because stopping services still queue tasks. */
-  async stop(): Promise<void> {
-    await waitAtMost(this.#needs.clock, FINISH_MS_MAX, this.runner.finish())
+  /** Takes no more attempts, and briefly waits for the last outcomes. The queues stay open until {@link close}, because stopping services still queue tasks. */
+  stop(): Promise<void> {
+    return (this.#stopped ??= waitAtMost(this.#needs.clock, FINISH_MS_MAX, this.runner.finish()))
   }
 
   async close(): Promise<void> {

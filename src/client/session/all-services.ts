@@ -18,6 +18,8 @@ export interface ServiceSummary {
   description: string
   /** Reasons why fewer instances are running than desired. */
   problems: string[]
+  /** Absent unless replaced instances are still finishing their work. */
+  finishing?: ApiDeploymentStatus['finishing']
 }
 
 /** Lists the services that are running or deployed in the cluster, sorted by name. */
@@ -121,6 +123,7 @@ function summary(
     restarts: instances.reduce((sum, instance) => sum + instance.restarts, 0),
     description,
     problems: problems.concat(pageFailure(deployed.pages) ?? []),
+    ...(deployed.finishing && { finishing: deployed.finishing }),
   }
 }
 

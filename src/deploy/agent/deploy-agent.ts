@@ -416,6 +416,7 @@ export class DeployAgent implements Component {
       lease: () => this.#leases.of(service),
       lacksData: (target) => this.#lacksData(target),
       state: this.#state,
+      mayFinish: (name) => this.#plan.value?.finishing?.includes(name) ?? false,
       callers: (name) => this.#callers.of(name),
       commands: (name) => this.#commands.count(name),
       reconcilerOf: (name) => this.#reconcilers.get(name),
@@ -495,7 +496,8 @@ export class DeployAgent implements Component {
   #requiredArtifacts(): Set<ArtifactDigest> {
     const { upcoming = [] } = this.#plan.value ?? {}
     const recent = [...this.#state.artifacts().values()].flat()
-    return new Set([...this.#assignedArtifacts(), ...upcoming, ...recent, ...this.#tasks.bundlesInUse()])
+    const running = [...this.#reconcilers.values()].flatMap(({ artifactsInUse }) => artifactsInUse)
+    return new Set([...this.#assignedArtifacts(), ...upcoming, ...recent, ...running, ...this.#tasks.bundlesInUse()])
   }
 
   #assignedArtifacts(): ArtifactDigest[] {

@@ -37,7 +37,7 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   clock: Clock
   random: Random
   host: ServiceHost
-  state: Pick<AgentState, 'run' | 'saveRun'>
+  state: Pick<AgentState, 'run' | 'saveRun' | 'artifacts'>
   membership: Pick<Membership, 'members'>
   /** Records that the artifact now runs here. */
   onInUse(service: string, digest: ArtifactDigest): Promise<void>
@@ -47,6 +47,8 @@ export interface ServiceReconcilerNeeds extends SpecNeeds {
   lease(): RunLease
   /** Whether the service's data on this node has been lost. */
   lacksData(target: Assignment): Promise<boolean>
+  /** Whether the instances of a service that has left this node may finish their work. */
+  mayFinish(service: string): boolean
   /** Recent callers of the service on this node. */
   callers(service: string): MethodCallers | undefined
   /** Returns the number of running `p2p exec` commands for the service, if any. */
@@ -75,6 +77,10 @@ export class ServiceReconciler {
   #hasFoundData = false
   /** Whether the host may have a process that was started under the lease. */
   #isLeased = false
+  /** Whether the service has left this node, and its instances are finishing their work. */
+  #isFinishing = false
+  /** The bundles that the host's instances may have, by process generation. */
+  readonly #artifacts = new Map<number | undefined, ArtifactDigest>()
   /** Whether the artifact and secrets for the current assignment have been fetched. */
   #isFetched = false
   /** Progress of the current download, as last reported. */
@@ -126,12 +132,23 @@ export class ServiceReconciler {
 
   /** Whether the service has been removed completely and no command is still using its directory. */
   get isDone(): boolean {
-    return this.#target === undefined && !this.#running && !this.#retry && !this.#needs.commands(this.service)
+    const isBusy = this.#running !== undefined || this.#retry !== undefined || this.#isFinishing
+    return this.#target === undefined && !isBusy && !this.#needs.commands(this.service)
+  }
+
+  /** The bundles of its instances, including those that have been replaced. */
+  get artifactsInUse(): ArtifactDigest[] {
+    return this.#generationsOnHost().flatMap((generation) => this.#artifacts.get(generation) ?? [])
+  }
+
+  #generationsOnHost(): (number | undefined)[] {
+    const { instances = [], finishing = [] } = this.#hostState() ?? {}
+    return [...instances, ...finishing].map(({ generation }) => generation)
   }
 
   setTarget(target: Target | undefined): void {
     const isSame = JSON.stringify(target) === JSON.stringify(this.#target)
-    if (isSame && this.#failure === undefined) return
+    if (isSame && this.#failure === undefined && !this.#isFinishing) return
     if (!isSame) {
       this.#failure = undefined
       this.#waitsFor = undefined
@@ -180,6 +197,8 @@ export class ServiceReconciler {
 
   /** Called when the host's state changes: a job may have exited, or a service that failed to start may now be running. */
   hostChanged(): void {
+    if (this.#isFinishing && !this.#hostState()?.finishing) this.#runAttempt()
+
     const instances = this.#failure === undefined || this.#running ? [] : (this.#hostState()?.instances ?? [])
     if (instances.length > 0 && instances.every(({ state }) => state === 'running')) this.retryNow()
     if (this.#target?.deployment.job && this.#needs.state.run(this.service)?.state === 'running') this.#runAttempt()
@@ -210,6 +229,7 @@ export class ServiceReconciler {
           ...(isComplete && { isComplete }),
           ...(mayRetry && { mayRetry }),
         })),
+      ...(state && workReport(state)),
       ...(run && { run }),
       ...(state?.pages && { pages: state.pages }),
       ...(state?.instances.some(({ isBeingChecked }) => isBeingChecked) && { waitsForPages: true }),
@@ -295,6 +315,7 @@ export class ServiceReconciler {
   async #converge(signal: AbortSignal): Promise<void> {
     const { host, moves } = this.#needs
     const target = this.#target
+    this.#isFinishing = false
     const end = async (): Promise<void> => {
       if (this.#hostState()) await host.remove(this.service)
     }
@@ -317,11 +338,18 @@ export class ServiceReconciler {
     this.#hasFoundData = false
     if (!target || outcome === 'has-left' || target.deployment.isStopped || target.instances === 0) {
       this.#waitsFor = undefined
-      await end()
+      if (!target?.move && this.#needs.mayFinish(this.service)) await this.#letFinish()
+      if (!this.#isFinishing) await end()
       return
     }
     if (target.deployment.job) await this.#convergeJob(target, signal)
     else await this.#deploy(target, signal)
+  }
+
+  async #letFinish(): Promise<void> {
+    // Set first, so that a plan that forbids it meanwhile causes another attempt.
+    this.#isFinishing = true
+    this.#isFinishing = (await this.#needs.host.retire(this.service)) && this.#hostState()?.finishing !== undefined
   }
 
   /** Stops a singleton that has lost its lease. A service that a user stopped on this node is left alone, so that it stays stopped. */
@@ -356,9 +384,23 @@ export class ServiceReconciler {
     if (!spec) return
     if (!this.#hostState()) await this.#waitForUsed(deployment, signal)
     if (!this.#mayStart(spec)) return
-    await host.deploy(spec, { signal, readyTimeoutMs: deployment.deadlineMs })
+    this.#noteArtifact(deployment)
+    await host.deploy(spec, { signal, readyTimeoutMs: deployment.deadlineMs, isRollback: this.#isRollback(deployment) })
     this.#isLeased = spec.lease !== undefined
     await this.#needs.onInUse(this.service, deployment.artifact)
+  }
+
+  #noteArtifact({ processGeneration, artifact }: Deployment): void {
+    const onHost = this.#generationsOnHost()
+    for (const generation of this.#artifacts.keys())
+      if (!onHost.includes(generation)) this.#artifacts.delete(generation)
+    this.#artifacts.set(processGeneration, artifact)
+  }
+
+  /** Whether a deployment returns to an earlier generation, or to the code that ran here before the current one. */
+  #isRollback({ processGeneration, artifact }: Deployment): boolean {
+    const [, previous] = this.#needs.state.artifacts().get(this.service) ?? []
+    return artifact === previous || processGeneration < (this.#hostState()?.generation ?? 0)
   }
 
   /** Waits for the used services that are just starting on this node, as after a reboot. A client would crash without them. */
@@ -492,6 +534,15 @@ export class ServiceReconciler {
         : 'start-failed'
     const { clock, random } = this.#needs
     this.#retry = clock.after(backoffMs(RETRY, ++this.#failures, random.float()), () => this.#runAttempt())
+  }
+}
+
+function workReport({ finishing, awaitedWork }: ServiceState): Pick<AssignmentReport, 'finishing' | 'awaitedWork'> {
+  return {
+    ...(finishing && {
+      finishing: finishing.slice(0, DEPLOYED_SERVICE.perNodeMax).map(({ id, tasks, calls }) => ({ id, tasks, calls })),
+    }),
+    ...(awaitedWork && { awaitedWork }),
   }
 }
 

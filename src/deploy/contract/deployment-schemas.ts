@@ -371,6 +371,10 @@ export const DEPLOYMENT_STATUS = z
         ),
       }),
     ),
+    finishing: describe(
+      z.array(z.object({ node_id: z.string(), id: z.string(), tasks: z.int(), calls: z.int() })).optional(),
+      'Replaced instances that have not exited yet, with the tasks and calls that they are finishing. They are not part of `instances`',
+    ),
     has_activity: describe(z.literal(true).optional(), 'Set for a database whose sessions and queries can be read'),
     container: describe(
       z.object({ image: z.string().optional() }).optional(),

@@ -46,6 +46,8 @@ const INSTANCE = z.object({
   mayRetry: optional(z.literal(true)),
 })
 
+const WORK = z.object({ tasks: COUNT, calls: COUNT })
+
 const RUN = z.object({
   id: z.string().max(128),
   state: z.enum(['running', 'succeeded', 'failed']),
@@ -90,6 +92,10 @@ const ASSIGNMENT = z.object({
   /** How many of the artifact's files are in place. Set only if unpacking takes a while, and updated about once a second. */
   unpackedPercent: optional(COUNT.max(100)),
   instances: z.array(INSTANCE),
+  /** Replaced instances that have not exited yet. */
+  finishing: optional(z.array(WORK.extend({ id: INSTANCE.shape.id }))),
+  /** Set while an update waits for the work of instances that have to stop first. */
+  awaitedWork: optional(WORK.extend({ limitMs: z.number().nonnegative() })),
   /** Last run of a job on this node, reported until the next one starts. */
   run: optional(RUN),
   release: optional(RELEASE_COMMAND),

@@ -3,10 +3,11 @@ import type { Membership } from '../../base/cluster/member.ts'
 import { parseUse, type UsePermit } from '../../base/services/uses.ts'
 import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import type { Assignment, NodePlan, PlannedMessaging, PlanReport } from '../model.ts'
-import { deploymentOf, idleAssignment, lastGood, leasesOf, usePermits } from '../plan/index.ts'
+import { deploymentOf, idleAssignment, isKeptStopped, lastGood, leasesOf, usePermits } from '../plan/index.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { PlanContent } from './plan-sender.ts'
 import type { planSites } from './plan-sites.ts'
+import { isRunning } from '../plan/instance-health.ts'
 import { startsAlone } from '../plan/rollout.ts'
 import type { SpareNodes } from '../plan/plan-node.ts'
 
@@ -90,6 +91,7 @@ export class NodePlans {
       const canLease = this.#reportOf(nodeId)?.leases !== undefined
       const assignments = canLease ? planned : planned.filter(({ deployment }) => !deployment.isSingleton)
       const sites = sitesOf(assignments)
+      const finishing = this.#finishingOn(nodeId)
       return {
         cluster: this.#cluster,
         nodeId,
@@ -100,9 +102,25 @@ export class NodePlans {
         ...scopesOf?.(nodeId, assignments),
         ...(held && { held }),
         ...(updating.length > 0 && { updating }),
+        ...(finishing.length > 0 && { finishing }),
         isDraining,
         ...(leases && { leases }),
       }
+    })
+  }
+
+  /** Lists the services that a node still runs although they have left it, if nothing requires them to stop. */
+  #finishingOn(nodeId: NodeId): string[] {
+    const reported = this.#reportOf(nodeId)?.assignments ?? []
+    return reported.flatMap((report) => {
+      const plan = this.#needs.state.plan(report.service)
+      if (!plan || plan.nodes.some((node) => node.nodeId === nodeId) || !isRunning(report)) return []
+
+      const { isStopped, isSingleton, job, database, bucket } = deploymentOf(plan)
+      const isExclusive = isSingleton || plan.data || plan.move || database || bucket
+      const mustStop =
+        isStopped || job || plan.hold || plan.rollout.stopFirst?.waitMs !== undefined || isKeptStopped(plan.rollout)
+      return isExclusive || mustStop ? [] : report.service
     })
   }
 

@@ -228,8 +228,9 @@ export class Reconciler {
   mayRun(nodeId: NodeId): boolean {
     return this.#mayReport(
       nodeId,
-      ({ service, instances, commands = 0 }) =>
-        instances.length + commands > 0 && !standbyOn(this.#needs.state.plan(service)?.replication, nodeId),
+      ({ service, instances, finishing = [], commands = 0 }) =>
+        instances.length + finishing.length + commands > 0 &&
+        !standbyOn(this.#needs.state.plan(service)?.replication, nodeId),
     )
   }
 

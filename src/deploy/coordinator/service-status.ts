@@ -76,6 +76,7 @@ export function serviceStatus(input: StatusInput): DeploymentStatus {
     running: running.length,
     wanted: plan.job ? placement.wanted : stillWanted(plan.service, placement.wanted, reports),
     instances,
+    finishing: unlessEmpty(ownReports.flatMap(finishingInstances)),
     container: manifest?.container && { image: manifest.container.image },
     rollout: rolloutStatus(plan, reports),
     pages: mergePages(ownReports.flatMap(({ report }) => report.pages ?? [])),
@@ -130,6 +131,10 @@ function instanceStatuses(plan: ServicePlan, { nodeId, report }: NodeReport): De
     const version = versionOf(plan, generation)
     return withoutUndefined({ nodeId, id, version, generation, state, health, restarts, reason, ports })
   })
+}
+
+function finishingInstances({ nodeId, report }: NodeReport): NonNullable<DeploymentStatus['finishing']> {
+  return (report.finishing ?? []).map(({ id, tasks, calls }) => ({ nodeId, id, tasks, calls }))
 }
 
 function placementCause({ dataProblem, wanted }: PlacementStatus): FailureCause {

@@ -1,3 +1,4 @@
+import { workText } from '../../base/services/running-work.ts'
 import type { AssignmentReport } from '../model.ts'
 
 /** The parts of an assignment that determine its health. */
@@ -27,8 +28,14 @@ export function healthyCount(report: AssignmentReport | undefined, processGenera
 }
 
 /** Whether any instance has a process, or is about to get one. */
-export function isRunning({ instances }: { instances: readonly { state: string }[] }): boolean {
-  return instances.some(({ state }) => state !== 'stopped' && state !== 'failed')
+export function isRunning({
+  instances,
+  finishing = [],
+}: {
+  instances: readonly { state: string }[]
+  finishing?: readonly object[] | undefined
+}): boolean {
+  return finishing.length > 0 || instances.some(({ state }) => state !== 'stopped' && state !== 'failed')
 }
 
 /** Counts the restarts of instances of the given process generation. */
@@ -71,6 +78,7 @@ export function healthOf(
   }
   if (report.failure !== undefined) return { kind: 'bad', reason: report.failure, isFinal: true }
   if (report.waitsForLease) return { kind: 'stopping', reason: 'waiting for the singleton lease' }
+  if (report.awaitedWork) return { kind: 'stopping', reason: awaitedWorkText(report.awaitedWork) }
   if (report.waitsFor !== undefined) return { kind: 'starting', reason: `waiting for ${report.waitsFor}` }
   const own = report.instances.filter(({ generation }) => generation === desired.processGeneration)
   const failed = own.find(({ state }) => state === 'failed')
@@ -96,6 +104,10 @@ export function healthOf(
     return { kind: 'stopping', reason: `waiting for the ${own.length > 0 ? 'new' : 'previous'} instance to exit` }
   const reason = own.find(({ reason }) => reason !== undefined)?.reason
   return { kind: 'starting', ...(reason !== undefined && { reason }) }
+}
+
+function awaitedWorkText(work: NonNullable<AssignmentReport['awaitedWork']>): string {
+  return `waiting up to ${Math.round(work.limitMs / 1_000)} s for ${workText(work)}, because the previous instance has to stop first`
 }
 
 /** A bucket's server passes its health check before it is set up and connected to its other copies. */

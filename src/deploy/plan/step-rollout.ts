@@ -252,7 +252,7 @@ class Step {
     const hasStopped = ({ nodeId, generation }: RolloutNode): boolean => {
       if (generation === undefined || !this.#input.isUp(nodeId)) return true
       const report = this.#input.report(nodeId)
-      return report?.generation === generation && report.instances.length === 0
+      return report?.generation === generation && report.instances.length === 0 && !report.finishing
     }
     if (nodes.every(hasStopped)) {
       delete stopFirst.waitMs

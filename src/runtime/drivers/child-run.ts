@@ -110,6 +110,10 @@ export class ChildRun implements InstanceRun {
     return this.#child?.pid
   }
 
+  get calls(): CallCounter {
+    return this.#calls
+  }
+
   get callsInFlight(): number {
     return this.#calls.count
   }
@@ -149,6 +153,13 @@ export class ChildRun implements InstanceRun {
     await this.#needs.visitors?.idle(this.#runSpec.id)
     this.#send({ type: 'drain' })
     await Promise.all([this.#calls.idle(), this.#eventRelay?.close(), tasks])
+  }
+
+  dropClients(): void {
+    this.#send({ type: 'drain' })
+    void this.#eventRelay?.close()
+    this.#webLink?.close()
+    this.#calls.endStreams(new RpcError('P2P_RPC_CANCELLED', 'The stream was cancelled: the service is stopping'))
   }
 
   ping(signal: AbortSignal): Promise<void> {

@@ -11,6 +11,7 @@ import type { RunExit } from '../supervision/run-exit.ts'
 import type { Reply } from '../../rpc/index.ts'
 import type { MethodCall } from '../../service/sdk/method.ts'
 import type { LocalMethod } from '../../service/calls/dispatch/local-method.ts'
+import type { CallCounter } from './call-counter.ts'
 import type { RunUses } from './use-addresses.ts'
 import type { Settings } from '../../service/child/child-message.ts'
 import type { InstanceTasks } from '../../service/tasks/instance-tasks.ts'
@@ -89,6 +90,8 @@ export interface InstanceRun {
   readonly container?: RunContainer
   /** Absent for a program, and until the service has been launched. */
   readonly tasks?: InstanceTasks | undefined
+  /** Absent for a program, and for an inline service, whose callers invoke its methods directly. */
+  readonly calls?: Pick<CallCounter, 'unanswered' | 'running'>
   /** Number of in-flight calls, including open streams. */
   readonly callsInFlight: number
   /** Whether the process is unresponsive because it is busy with a call, and that call has not yet exceeded its method's `timeoutMs`. */
@@ -102,6 +105,8 @@ export interface InstanceRun {
   openWeb(): Duplex
   /** Stops delivering events and tasks, and resolves when no call, event or task is in flight. */
   idle(): Promise<void>
+  /** Ends its streams, HTTP connections and subscriptions, so that their clients turn to another instance. Calls and tasks go on. */
+  dropClients?(): void
   /**
    * Checks that the process or thread responds.
    * @throws if the signal is aborted first

@@ -1,17 +1,19 @@
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { ServiceRecord } from '../../base/cluster/member.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
+import { hasWork } from '../../base/services/running-work.ts'
 import type { MethodMetrics, ServiceDescription, ServiceMetricsSnapshot } from '../../service/definition/descriptor.ts'
 import type { MethodCallers } from '../../service/calls/dispatch/caller-tracker.ts'
-import type { ServiceSpec, ServiceState } from '../service-spec.ts'
+import type { HostDeployOptions, ServiceSpec, ServiceState } from '../service-spec.ts'
 import { stopFirstReason } from '../../service/definition/update-order.ts'
 import type { InstanceTasks } from '../../service/tasks/instance-tasks.ts'
 import { mergedMetrics } from './merged-metrics.ts'
 import type { InstanceRun } from '../drivers/instance-run.ts'
 import type { DataFolder } from './data-folder.ts'
+import { FinishingInstances } from './finishing-instances.ts'
 import type { HomeFolder } from './home-folder.ts'
 import type { InstanceOwner, InstanceSupervisor } from './instance-supervisor.ts'
-import { allReady, type ReadyOptions } from './all-ready.ts'
+import { allReady } from './all-ready.ts'
 import { PoolCalls, type PoolCallsNeeds } from './pool-calls.ts'
 import { descriptionOf, type PoolSnapshot, recordOf, stateOf } from './pool-reports.ts'
 import type { KeptRun } from '../shim/run-record.ts'
@@ -19,6 +21,13 @@ import { hasSameContent, isSameDeployment, takesSettings } from './spec-changes.
 import type { PortGuard } from '../ports/port-guard.ts'
 import type { WriteWatch } from '../writes/write-watch.ts'
 import { type PageGate, PoolPages, type PoolPagesNeeds } from './pages/pool-pages.ts'
+import { WorkWait } from './work-wait.ts'
+
+/** How long an update waits for the work of instances that have to stop first. A rollout allows 15 minutes for their exit. */
+const STOP_FIRST_WAIT_MS = { usual: 60_000, max: 10 * 60_000 }
+/** The same for a rollback, and under `p2p dev`. */
+const URGENT_WAIT_MS = { usual: 5_000, max: 5_000 }
+const STUCK_RETRY_MS = 60_000
 
 export interface PoolNeeds extends PoolCallsNeeds, PoolPagesNeeds {
   /** See `PlannedStops`. */
@@ -41,12 +50,12 @@ export interface PoolNeeds extends PoolCallsNeeds, PoolPagesNeeds {
   onChange(): void
 }
 
-export interface DeployOptions extends ReadyOptions {
+export interface DeployOptions extends HostDeployOptions {
   /** Replaces the instances even if nothing has changed. */
   isForced?: boolean
 }
 
-type StartOptions = ReadyOptions & { gate?: PageGate | undefined; lastCheck?: (() => Promise<void>) | undefined }
+type StartOptions = HostDeployOptions & { gate?: PageGate | undefined; lastCheck?: (() => Promise<void>) | undefined }
 
 /** Ends a start-first update, which is then repeated in the other order. */
 class FirstFileStored extends Error {}
@@ -70,6 +79,9 @@ export class InstancePool implements InstanceOwner {
   #instances: InstanceSupervisor[] = []
   /** Instances that are being added or removed. */
   readonly #others = new Set<InstanceSupervisor>()
+  readonly #finishing: FinishingInstances
+  /** Set while an update waits for the work of instances that have to stop first. */
+  #workWait: WorkWait | undefined
   readonly #calls: PoolCalls
   /** Serialises the operations on this pool. */
   readonly #operations = new SerialQueue()
@@ -83,7 +95,8 @@ export class InstancePool implements InstanceOwner {
     this.#needs = needs
     this.#calls = new PoolCalls(needs, this)
     this.pages = new PoolPages(needs, this)
-    this.#data = needs.dataFolder(() => needs.onChange())
+    this.#finishing = new FinishingInstances(needs.clock, () => needs.onChange())
+    this.#data = needs.dataFolder(() => this.#onFirstFile())
     this.#home = needs.homeFolder?.(() => needs.onChange())
     this.#spec = spec
     this.#name = options.name
@@ -103,6 +116,11 @@ export class InstancePool implements InstanceOwner {
   /** The current instances, without those that are being added or removed. */
   get instances(): readonly InstanceSupervisor[] {
     return this.#instances
+  }
+
+  /** All instances that may have a process. */
+  get allInstances(): InstanceSupervisor[] {
+    return [...new Set([...this.#instances, ...this.#others, ...this.#finishing.all])]
   }
 
   /** Returns the run of an instance that is ready, if any. */
@@ -127,7 +145,7 @@ export class InstancePool implements InstanceOwner {
 
   /** Maximum time that stopping all instances would take now. */
   get stopMsMax(): number {
-    return Math.max(0, ...[...this.#instances, ...this.#others].map((instance) => instance.stopMsMax))
+    return Math.max(0, ...this.allInstances.map((instance) => instance.stopMsMax))
   }
 
   get isStopped(): boolean {
@@ -168,7 +186,7 @@ export class InstancePool implements InstanceOwner {
     this.#adoptedSpec = this.#spec
     this.#instances = current.map(create)
     for (const instance of [...leaving, ...this.#instances]) instance.start()
-    const retired = this.#retireInBackground(leaving)
+    const retired = this.#discard(leaving)
     void this.#operations.run(async () => {
       await Promise.all([retired, this.#data?.check()])
     })
@@ -185,6 +203,7 @@ export class InstancePool implements InstanceOwner {
    * instances, the node keeps trying to restart the new instances.
    */
   deploy(spec: ServiceSpec, options: DeployOptions = {}): Promise<void> {
+    this.#workWait?.cutShort()
     return this.#operations.run(async () => {
       // Any earlier reason for refusing to run the service applied only to its previous code.
       this.#refusal = undefined
@@ -221,7 +240,37 @@ export class InstancePool implements InstanceOwner {
     this.#abortStart()
     return this.#operations.run(async () => {
       this.#isStopped = true
-      await this.#retire(this.#instances)
+      await this.#stopAll([...this.#instances, ...this.#finishing.all])
+    })
+  }
+
+  /** See `ServiceHost.retire`. */
+  retire(): Promise<boolean> {
+    this.#workWait?.cutShort()
+    return this.#operations.run(async () => {
+      if (!this.allInstances.some(({ work }) => hasWork(work))) return false
+
+      const old = this.#instances
+      if (old.length === 0) return true
+
+      this.#spec = { ...this.#spec, instances: 0 }
+      this.#instances = []
+      this.#calls.gap.close()
+      await this.#retire(old)
+      return this.#finishing.all.length > 0
+    })
+  }
+
+  replaceStuck(instance: InstanceSupervisor): void {
+    const { run } = instance
+    const replace = async (): Promise<void> => {
+      const isStillStuck = instance.run === run && instance.isReady && this.#instances.includes(instance)
+      if (isStillStuck && !this.#isStopped) await this.#replaceOne(instance, this.#spec)
+    }
+
+    this.#operations.run(replace).catch((error: unknown) => {
+      instance.note(`Failed to replace the instance; will retry: ${messageOf(error)}`)
+      this.#needs.clock.after(STUCK_RETRY_MS, () => instance.run === run && this.replaceStuck(instance))
     })
   }
 
@@ -238,19 +287,22 @@ export class InstancePool implements InstanceOwner {
     }
     return this.#operations.run(async () => {
       await this.#requireSpace(spec)
-      for (const old of this.#instances) {
-        const fresh = this.#needs.createInstance(spec, this, old.slot)
-        await this.#startReplacements([old], [fresh], await this.#isStopFirst(spec), {})
-        this.#instances = this.#instances.map((instance) => (instance === old ? fresh : instance))
-        this.#others.delete(fresh)
-        this.changed()
-        await this.#retire([old])
-      }
+      for (const old of this.#instances) await this.#replaceOne(old, spec)
     })
+  }
+
+  async #replaceOne(old: InstanceSupervisor, spec: ServiceSpec): Promise<void> {
+    const fresh = this.#needs.createInstance(spec, this, old.slot)
+    await this.#startReplacements([old], [fresh], await this.#isStopFirst(spec), {})
+
+    this.#instances = this.#instances.map((instance) => (instance === old ? fresh : instance))
+    this.#others.delete(fresh)
+    await this.#retire([old])
   }
 
   /** See `ServiceHost.whileStopped`. */
   whileStopped(work: () => Promise<void>, undo?: () => Promise<void>): Promise<string | undefined> {
+    this.#workWait?.cutShort()
     return this.#operations.run(async () => {
       const wasRunning = this.#calls.ready.length > 0
       // A job that has exited must not run again.
@@ -261,7 +313,7 @@ export class InstancePool implements InstanceOwner {
       })
       const stoppedFor = async (step: () => Promise<void>): Promise<void> => {
         this.#calls.gap.close()
-        await this.#retire(paused)
+        await this.#stopAll([...paused, ...this.#finishing.all])
         try {
           await step()
         } finally {
@@ -308,9 +360,10 @@ export class InstancePool implements InstanceOwner {
     if (drained) await drained
     this.#isStopped = true
     this.#calls.gap.close()
-    await this.#retire([...this.#instances, ...this.#others])
+    this.#workWait?.cutShort()
+    await this.#stopAll(this.allInstances)
     await this.#operations.settled
-    await this.#retire([...this.#instances, ...this.#others])
+    await this.#stopAll(this.allInstances)
     this.#data?.close()
     this.#home?.close()
     this.pages.close()
@@ -333,7 +386,7 @@ export class InstancePool implements InstanceOwner {
   /** Stops the service and prevents it from running. `reason` is shown as its failure. */
   refuse(reason: string): void {
     this.#refusal = reason
-    void this.#retire(this.#instances).then(() => this.changed())
+    void this.#stopAll([...this.#instances, ...this.#finishing.all]).then(() => this.changed())
   }
 
   forgetResults(): void {
@@ -357,7 +410,9 @@ export class InstancePool implements InstanceOwner {
 
   state(): ServiceState {
     const pages = this.pages.report()
-    return { ...stateOf(this.#snapshot()), ...(pages && { pages }) }
+    const wait = this.#workWait
+    const awaitedWork = wait && hasWork(wait.work) && { ...wait.work, limitMs: wait.limitMs }
+    return { ...stateOf(this.#snapshot()), ...(pages && { pages }), ...(awaitedWork && { awaitedWork }) }
   }
 
   #snapshot(): PoolSnapshot {
@@ -369,6 +424,7 @@ export class InstancePool implements InstanceOwner {
       refusal: this.#refusal,
       instances: this.#instances,
       others: this.#others,
+      finishing: this.#finishing,
       calls: this.#calls,
       data: this.#data,
       home: this.#home,
@@ -377,7 +433,7 @@ export class InstancePool implements InstanceOwner {
 
   /** Returns the instance with that ID, even if it is stopping. */
   instance(id: string): InstanceSupervisor | undefined {
-    return [...this.#instances, ...this.#others].find((each) => each.id === id)
+    return this.allInstances.find((each) => each.id === id)
   }
 
   methodMetrics(): MethodMetrics[] {
@@ -405,7 +461,7 @@ export class InstancePool implements InstanceOwner {
     this.#instances = [...this.#instances.slice(0, spec.instances), ...fresh]
     for (const instance of fresh) instance.start()
     this.changed()
-    await Promise.all([allReady(this.#needs.clock, this, this.#instances, options), this.#retireInBackground(tooMany)])
+    await Promise.all([allReady(this.#needs.clock, this, this.#instances, options), this.#retire(tooMany)])
   }
 
   /**
@@ -439,6 +495,8 @@ export class InstancePool implements InstanceOwner {
     const fresh = this.#create(spec, spec.instances)
     const isStopFirst = (await this.#isStopFirst(spec)) && old.length > 0
     const gate = await this.#gateOf(spec, isStopFirst, options)
+    if (old.length === 0 && this.#finishing.all.length > 0 && (await this.#isStopFirst(spec)))
+      await this.#stopAll(this.#finishing.all)
     if (old.length === 0 && !gate) {
       this.#spec = spec
       this.#instances = fresh
@@ -458,8 +516,15 @@ export class InstancePool implements InstanceOwner {
     this.#spec = spec
     this.#instances = fresh
     for (const instance of fresh) this.#others.delete(instance)
-    this.changed()
-    await this.#retireInBackground(old)
+    await this.#retire(old)
+  }
+
+  /** The old instances were left running because the service had no files. */
+  #onFirstFile(): void {
+    this.#needs.onChange()
+
+    const old = this.#finishing.all
+    if (old.length > 0) void this.#isStopFirst(this.#spec).then((isStopFirst) => this.#stopAll(isStopFirst ? old : []))
   }
 
   /** A service without files starts first. If it stores one meanwhile, the new instances may not have read that file, and must take no request. */
@@ -498,11 +563,12 @@ export class InstancePool implements InstanceOwner {
   ): Promise<void> {
     if (!isStopFirst) return this.#startInstances(fresh, options)
 
+    const leaving = [...old, ...this.#finishing.all]
     const stopThenStart = async (): Promise<void> => {
       // An inline service's methods belong to its instance, so calls cannot wait for the next instance.
       const endUpdate = this.#calls.facts?.direct ? undefined : this.#calls.gap.openForUpdate(() => this.changed())
       try {
-        await this.#retire(old)
+        await this.#stopAll(leaving)
         this.#calls.gap.oldHaveExited()
         await this.#startInstances(fresh, options)
       } catch (error) {
@@ -512,7 +578,25 @@ export class InstancePool implements InstanceOwner {
         void Promise.all(old.map((instance) => instance.settled())).then(endUpdate)
       }
     }
-    await this.#whilePaused(old, stopThenStart, 'update')
+    const isUrgent = options.isRollback || this.#spec.source !== undefined || this.#spec.inspectPort !== undefined
+    const wait = new WorkWait(this.#needs.clock, leaving, isUrgent ? URGENT_WAIT_MS : STOP_FIRST_WAIT_MS)
+    try {
+      if (hasWork(wait.work)) await this.#awaitWork(wait, options.signal)
+      await this.#whilePaused(old, stopThenStart, 'update')
+    } finally {
+      wait.resume()
+      this.#needs.onChange()
+    }
+  }
+
+  async #awaitWork(wait: WorkWait, signal: AbortSignal | undefined): Promise<void> {
+    this.#workWait = wait
+    this.#needs.onChange()
+    try {
+      await wait.ended(signal)
+    } finally {
+      this.#workWait = undefined
+    }
   }
 
   async #isStopFirst({ manifest, permissions: { write }, volumes = {} }: ServiceSpec): Promise<boolean> {
@@ -543,7 +627,7 @@ export class InstancePool implements InstanceOwner {
       await lastCheck?.()
       for (const instance of fresh) instance.isWithheld = false
     } catch (error) {
-      await this.#retireInBackground(fresh)
+      await this.#discard(fresh)
       throw error
     }
   }
@@ -555,21 +639,32 @@ export class InstancePool implements InstanceOwner {
       .map((slot) => this.#needs.createInstance(spec, this, slot))
   }
 
-  /** Stops instances that are not in `#instances`. */
-  async #retireInBackground(instances: readonly InstanceSupervisor[]): Promise<void> {
+  /** Lets instances that are no longer in `#instances` finish their work, without waiting for that. */
+  async #retire(instances: readonly InstanceSupervisor[]): Promise<void> {
     for (const instance of instances) this.#others.add(instance)
-    await this.#retire(instances)
+    this.changed()
+
+    await this.#finishing.add(instances, this.#instances.length)
     for (const instance of instances) this.#others.delete(instance)
     this.changed()
   }
 
-  /** Stops instances that are still starting. Otherwise, the operation that is waiting for them would block the queue. */
-  #abortStart(): void {
-    const starting = [...this.#instances, ...this.#others].filter((each) => each.isStarting || each.isWithheld)
-    void this.#retire(starting)
+  /** Stops instances that are not in `#instances`. */
+  async #discard(instances: readonly InstanceSupervisor[]): Promise<void> {
+    for (const instance of instances) this.#others.add(instance)
+    await this.#stopAll(instances)
+    for (const instance of instances) this.#others.delete(instance)
+    this.changed()
   }
 
-  async #retire(instances: readonly InstanceSupervisor[]): Promise<void> {
+  /** Ends what an operation is waiting for, which would otherwise block the queue: running work, and instances that are still starting. */
+  #abortStart(): void {
+    this.#workWait?.cutShort()
+    const starting = [...this.#instances, ...this.#others].filter((each) => each.isStarting || each.isWithheld)
+    void this.#stopAll(starting)
+  }
+
+  async #stopAll(instances: readonly InstanceSupervisor[]): Promise<void> {
     await Promise.all(instances.map((instance) => instance.stop()))
   }
 }

@@ -1,6 +1,7 @@
 import type { Duplex, Writable } from 'node:stream'
 import { servedFolders } from '../../base/services/served-paths.ts'
 import type { SilenceReport } from '../../base/services/silence.ts'
+import { hasWork, type RunningWork, workText } from '../../base/services/running-work.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
@@ -18,6 +19,7 @@ import {
   RESTART_DEFAULT,
   TCP_DEFAULT,
 } from '../../service/definition/manifest.ts'
+import { STUCK_AFTER_MS } from '../../service/tasks/instance-tasks.ts'
 import type { InstanceFacts, ServiceSpec } from '../service-spec.ts'
 import { MEMORY_SHORTAGE, withLastOutput } from '../processes/exit-text.ts'
 import type { RunUsage } from '../processes/spawn-process.ts'
@@ -44,6 +46,8 @@ import type { Driver, ReadyInfo, RunSpec, InstanceRun } from '../drivers/instanc
 const EXIT_MARGIN_MS = 1_000
 /** Time limit for in-flight HTTP requests when an instance stops, unless its manifest sets `stopTimeoutMs`. */
 const WEB_DRAIN_MS_MAX = 30_000
+/** How long an instance that was finishing its work may go on, once it has to stop. */
+const HURRY_MS = 5_000
 /** Interval for sampling memory and CPU usage. */
 const SAMPLE_MS = 5_000
 const IDLE_SAMPLE = { everyMs: 30_000, cpuPercentMax: 2 }
@@ -83,6 +87,8 @@ export interface InstanceOwner {
   changed(): void
   /** Called when the service's cached results are stale. */
   forgetResults(): void
+  /** Called when a task can only be ended by replacing the instance. */
+  replaceStuck(instance: InstanceSupervisor): void
 }
 
 /** How an instance has failed or finished, and whether it may try again. */
@@ -127,6 +133,8 @@ export class InstanceSupervisor {
   #startedAtMs: number | undefined
   /** Whether the process has stopped accepting calls and is about to exit. */
   #isCutOff = false
+  /** Whether it has been replaced, and may take as long as its tasks and calls need. */
+  #isRetiring = false
   /** Why the node is terminating the current run; undefined if the node is not terminating it. */
   #fault: FailureCause | undefined
   #exitCause: FailureCause = 'exit'
@@ -188,6 +196,15 @@ export class InstanceSupervisor {
   get stopMsMax(): number {
     const { drainTimeoutMs, visitorsTimeoutMs, endTimeoutMs } = this.#times
     return (this.#hasWebClients ? visitorsTimeoutMs : drainTimeoutMs) + endTimeoutMs
+  }
+
+  get stopTimeoutMs(): number {
+    return this.#order.stopTimeoutMs
+  }
+
+  get work(): RunningWork {
+    const run = this.#isAlive ? this.#run : undefined
+    return { tasks: run?.tasks?.count ?? 0, calls: run?.calls?.unanswered ?? 0 }
   }
 
   get #hasWebClients(): boolean {
@@ -391,7 +408,32 @@ export class InstanceSupervisor {
   }
 
   /** Drains in-flight calls, then stops the instance. Resolves when all its processes have exited. */
-  async stop(): Promise<void> {
+  stop(): Promise<void> {
+    if (this.#isRetiring) this.#step({ type: 'hurry', limitMs: HURRY_MS })
+    this.#isRetiring = false
+    return this.#stop()
+  }
+
+  /** Like {@link stop}, but its running tasks and calls get as long as their methods allow. */
+  retire(): Promise<void> {
+    this.#isRetiring ||= this.#machine.state === 'running'
+    return this.#stop()
+  }
+
+  /** Ends a retiring instance without waiting for its work, or kills it if it has already been asked to exit. */
+  evict(reason: string): void {
+    this.note(`Stopping the old instance now: ${reason}`)
+    this.#step({ type: 'evict' })
+  }
+
+  /** Writes a warning to the service's own log. */
+  note(message: string): void {
+    const fields = { instance: this.id }
+    if (this.#run?.log) this.#run.log.note(message, fields)
+    else this.#needs.log.warning(message, fields)
+  }
+
+  async #stop(): Promise<void> {
     const kept = this.#kept
     kept?.note({ isStopping: true })
     this.#step({ type: 'stop', hasVisitors: this.#hasWebClients })
@@ -444,7 +486,7 @@ export class InstanceSupervisor {
       wakeAtMs === undefined
         ? undefined
         : clock.after(Math.max(0, wakeAtMs - clock.nowMs()), () =>
-            this.#step({ type: 'tick', lateReason: this.#lateReason() }),
+            this.#step({ type: 'tick', lateReason: this.#lateReason(), lingerMs: this.#lingerMs() }),
           )
     if (before === state) return
     for (const look of this.#stateWaiters) look()
@@ -463,13 +505,56 @@ export class InstanceSupervisor {
           (error: unknown) => this.#needs.log.error('Failed to drain service', { instance: this.id, error }),
         )
         break
+      case 'linger':
+        if (run) void this.#linger(run)
+        break
       case 'end':
+        this.#noteInterruption()
         run?.end()
         break
       case 'kill':
         run?.kill()
         break
     }
+  }
+
+  /** A task may finish its step and the code after it, and then ignore its timeout. The limit is for a process that is too busy to notice that. */
+  #lingerMs(): number | undefined {
+    if (!this.#isRetiring || !hasWork(this.work)) return undefined
+
+    const timeoutsMs = this.#runFacts?.methods.map(({ timeoutMs }) => timeoutMs) ?? []
+    return Math.min(DAY_MS, 2 * Math.max(0, ...timeoutsMs) + STUCK_AFTER_MS)
+  }
+
+  async #linger(run: InstanceRun): Promise<void> {
+    this.#needs.log.info(`Old instance is finishing ${workText(this.work)}`, { instance: this.id })
+    run.dropClients?.()
+
+    const calls = run.calls?.running() ?? []
+    await Promise.all([run.tasks?.finish(), ...calls.map(({ ended }) => ended)])
+    if (this.#run === run) this.#step({ type: 'drained' })
+  }
+
+  #noteInterruption(): void {
+    const { work } = this
+    if (!hasWork(work) || !this.#machine.isStoppingForGood) return
+
+    const outlook = work.tasks > 0 ? '. An interrupted task runs again, and loses no attempt' : ''
+    this.note(`Interrupting ${workText(work)}, because the instance has to stop${outlook}`)
+  }
+
+  #onStuck(cause: string): void {
+    const reason = this.#mask.text(cause)
+    const fields: ServiceExitFields = {
+      event: 'service-ended',
+      outcome: 'stopping',
+      cause: 'hung',
+      instance: this.id,
+      reason,
+    }
+    this.#needs.log.warning('Replacing an instance with a stuck task', { ...fields })
+    this.note(`The instance is being replaced, because ${reason}. Its other tasks finish first`)
+    this.#owner.replaceStuck(this)
   }
 
   noteAwaited(awaited: readonly string[]): void {
@@ -503,6 +588,7 @@ export class InstanceSupervisor {
         },
         forgetResults: () => this.#owner.forgetResults(),
         isStoppingForGood: () => this.#machine.isStoppingForGood,
+        stuck: (reason) => this.#onStuck(reason),
         cutOff: () => {
           this.#isCutOff = true
           this.#owner.changed()
@@ -626,7 +712,8 @@ export class InstanceSupervisor {
     for (const loop of this.#loops.splice(0)) loop.stop()
     this.#hangs?.stop()
     this.#hangs = undefined
-    this.#sampling?.cancel()
+    this.#isRetiring &&= state === 'stopping'
+    if (!this.#isRetiring) this.#sampling?.cancel()
     if (this.#kept?.record.isReported && state !== 'starting') return
     if (this.#machine.isKnownLoop) log.debug('Service is still in a crash loop', { instance: this.id, state, reason })
     else if (this.isRenewing) log.info('Service exited with code 0 and is restarting', { instance: this.id })
@@ -637,6 +724,8 @@ export class InstanceSupervisor {
 
   /** @param isUnresponsive whether the instance is too unresponsive to handle a stop request */
   #terminateRun(cause: FailureCause, reason: string, isUnresponsive = false): void {
+    if (this.#isRetiring) return this.evict(reason)
+
     this.#fault = cause
     this.#step({ type: 'unusable', reason, isUnresponsive })
   }
@@ -657,7 +746,7 @@ export class InstanceSupervisor {
     const run = this.#run
     try {
       const usage = await run?.usage()
-      if (!usage || this.#run !== run || !this.isReady) return
+      if (!usage || this.#run !== run || !(this.isReady || this.#isRetiring)) return
       const atMs = this.#needs.clock.nowMs()
       const last = this.#usage
       // Self-reported CPU time may be lower than the previous sample.

@@ -1,5 +1,6 @@
 import type { SilenceReport } from '../../base/services/silence.ts'
 import { Listeners } from '../../base/async/listeners.ts'
+import { hasWork, workText } from '../../base/services/running-work.ts'
 import { runsProgram } from '../../base/services/service-name.ts'
 import type { EventHub } from '../../service/events/event-hub.ts'
 import type { ExpectedServices } from '../../service/calls/routing/expected-services.ts'
@@ -19,7 +20,14 @@ import { usesThroughBridge } from '../containers/engine-firewall.ts'
 import type { Caller, ServiceContract } from '../../service/definition/descriptor.ts'
 import type { MethodDispatcher } from '../../service/calls/dispatch/method-dispatcher.ts'
 import type { MethodCallers } from '../../service/calls/dispatch/caller-tracker.ts'
-import type { BuildProcess, HostCommand, ServiceHost, ServiceSpec, ServiceState } from '../service-spec.ts'
+import type {
+  BuildProcess,
+  HostCommand,
+  HostDeployOptions,
+  ServiceHost,
+  ServiceSpec,
+  ServiceState,
+} from '../service-spec.ts'
 import { hasKeptHome, keepHome } from '../processes/program-home.ts'
 import { systemTools } from '../processes/system-tools.ts'
 import { dataDirectoryOf, homeDirectoryOf } from '../processes/service-directories.ts'
@@ -43,9 +51,12 @@ import { visitForLeader } from './pages/check-pages.ts'
 import type { InstanceSupervisor } from './instance-supervisor.ts'
 import type { PortGuard } from '../ports/port-guard.ts'
 import type { WriteWatch } from '../writes/write-watch.ts'
+import { WorkWait } from './work-wait.ts'
 
 /** Time for in-flight HTTP requests when the node process restarts and its services continue. */
 const HANDOVER_MS_MAX = 8_000
+/** How long a node that is about to stop waits for running work. systemd allows 90 s for a reload and 300 s for a stop. */
+const WORK_WAIT_MS = { usual: 45_000, max: 180_000 }
 
 /** Persists the names of services that a user stopped, so that they stay stopped when the node restarts. */
 export interface StoppedServices {
@@ -261,7 +272,7 @@ export class NodeServiceHost implements ServiceHost {
     return this.#listeners.add(listener)
   }
 
-  async deploy(spec: ServiceSpec, options: { signal?: AbortSignal; readyTimeoutMs?: number } = {}): Promise<void> {
+  async deploy(spec: ServiceSpec, options: HostDeployOptions = {}): Promise<void> {
     checkSpec(spec)
     const { name } = spec
     if (this.#needs.isBuiltin(name)) throw nameTaken(name, 'a built-in service')
@@ -369,6 +380,11 @@ export class NodeServiceHost implements ServiceHost {
     await this.rescan()
   }
 
+  async retire(name: string): Promise<boolean> {
+    const pool = this.#pools.get(name)
+    return pool?.origin === 'deployed' && pool.folder === undefined && pool.retire()
+  }
+
   async stop(name: string): Promise<void> {
     const pool = this.#requirePool(name)
     await this.#persistStopped(name, true)
@@ -418,6 +434,29 @@ export class NodeServiceHost implements ServiceHost {
       .then(() => this.#held.get(name) === held && this.#held.delete(name))
     this.#held.set(name, held)
     return done
+  }
+
+  /**
+   * Lets the running tasks and calls finish before the node stops, for a limited time. Then stops the instances that still run tasks, because
+   * their queues will start those again as soon as the node has left.
+   * @param onWait receives a sentence that says what is being waited for
+   */
+  async finishWork(onWait: (text: string, limitMs: number) => void, signal: AbortSignal): Promise<void> {
+    const log = this.#needs.log.child('Services')
+    const instances = this.pools().flatMap((pool) => pool.allInstances)
+    const wait = new WorkWait(this.#needs.clock, instances, WORK_WAIT_MS)
+    if (!hasWork(wait.work)) return
+
+    const text = `Waiting up to ${Math.round(wait.limitMs / 1_000)} s for ${workText(wait.work)} to finish`
+    log.info(text, { instances: instances.filter(({ work }) => hasWork(work)).map(({ id }) => id) })
+    onWait(text, wait.limitMs)
+
+    const left = await wait.ended(signal).catch(() => undefined)
+    if (!left) return
+    if (!hasWork(left)) return log.info('The running work has finished')
+
+    log.warning(`Interrupting ${workText(left)} that did not finish in time`)
+    await Promise.all(instances.filter(({ work }) => work.tasks > 0).map((instance) => instance.stop()))
   }
 
   /**

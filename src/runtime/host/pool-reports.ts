@@ -2,6 +2,7 @@ import { SERVICE_PORTS_MAX, type ServiceRecord } from '../../base/cluster/member
 import type { ServiceDescription, ServiceStatus } from '../../service/definition/descriptor.ts'
 import type { ServiceSpec, ServiceState } from '../service-spec.ts'
 import type { DataFolder } from './data-folder.ts'
+import type { FinishingInstances } from './finishing-instances.ts'
 import type { HomeFolder } from './home-folder.ts'
 import type { InstanceSupervisor } from './instance-supervisor.ts'
 import { firstReason } from './all-ready.ts'
@@ -27,6 +28,7 @@ export interface PoolSnapshot extends Pick<ServiceState, 'name' | 'origin' | 'is
   instances: readonly InstanceSupervisor[]
   /** Instances that are being added or removed. */
   others: ReadonlySet<InstanceSupervisor>
+  finishing: FinishingInstances
   calls: PoolCalls
   data: DataFolder | undefined
   home: HomeFolder | undefined
@@ -75,6 +77,7 @@ export function recordOf(pool: PoolSnapshot): ServiceRecord {
 
 export function stateOf(pool: PoolSnapshot): ServiceState {
   const { version, generation, kind } = pool.spec
+  const finishing = pool.finishing.facts()
   return {
     name: pool.name,
     version: pool.calls.facts?.version || version,
@@ -86,10 +89,13 @@ export function stateOf(pool: PoolSnapshot): ServiceState {
     wanted: pool.spec.instances - completeCount(pool),
     ...(pool.data?.isUsed && pool.spec.manifest.data !== 'ephemeral' && { hasData: true }),
     ...(pool.home?.keptEntry !== undefined && { homeEntry: pool.home.keptEntry }),
+    ...(finishing.length > 0 && { finishing }),
     instances: [
       ...pool.instances.map((instance) => instance.facts()),
       // One that the node has stopped would look like a job that has succeeded.
-      ...[...pool.others].map((instance) => instance.facts()).filter(({ state }) => state !== 'stopped'),
+      ...[...pool.others]
+        .map((instance) => instance.facts())
+        .filter(({ id, state }) => state !== 'stopped' && finishing.every((each) => each.id !== id)),
     ],
   }
 }
@@ -99,6 +105,7 @@ function statusOf(pool: PoolSnapshot): ServiceStatus {
   const states = new Set(pool.instances.map((instance) => (instance.isRenewing ? 'starting' : instance.facts().state)))
   if (states.has('running')) return 'running'
   if (pool.isStopped) return states.has('stopping') ? 'stopping' : 'stopped'
+  if (pool.spec.instances === 0) return 'stopping'
   if (states.has('failed') || states.has('backoff')) return 'error'
   if (states.has('starting') || states.size === 0) return 'initializing'
   return states.has('stopping') ? 'stopping' : 'stopped'

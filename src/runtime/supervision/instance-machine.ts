@@ -29,16 +29,23 @@ export type InstanceEvent =
    */
   | { type: 'unusable'; reason: string; isUnresponsive: boolean }
   | { type: 'stop'; hasVisitors?: boolean }
+  /** Leaves an instance that is draining at most `limitMs` more for that. */
+  | { type: 'hurry'; limitMs: number }
+  /** Takes an instance that is being stopped to its next stage now. */
+  | { type: 'evict' }
   /** All in-flight calls have finished. */
   | { type: 'drained' }
-  /** The time `wakeAtMs` has been reached. `lateReason` follows the time in the reason, if a start has timed out. */
-  | { type: 'tick'; lateReason?: string | undefined }
+  /**
+   * The time `wakeAtMs` has been reached. `lateReason` follows the time in the reason, if a start has timed out. `lingerMs` is how much longer
+   * an instance may take for its tasks and calls, if its time to drain is over.
+   */
+  | { type: 'tick'; lateReason?: string | undefined; lingerMs?: number | undefined }
 
 /**
- * `drain` stops sending calls to the instance and reports when the last call has finished. `end` requests a graceful exit. `kill` terminates
- * the instance immediately.
+ * `drain` stops sending calls to the instance and reports when the last call has finished. `linger` drops its other clients, and reports
+ * when its tasks and calls have finished. `end` requests a graceful exit. `kill` terminates the instance immediately.
  */
-export type InstanceAction = 'spawn' | 'drain' | 'end' | 'kill'
+export type InstanceAction = 'spawn' | 'drain' | 'linger' | 'end' | 'kill'
 
 /**
  * State machine for starting, restarting and stopping one instance. Each step takes the time and an event, and returns the actions to perform.
@@ -58,6 +65,7 @@ export class InstanceMachine {
   /** Why the node is terminating the current run; undefined for a requested stop. */
   #fault: string | undefined
   #isDraining = false
+  #isLingering = false
 
   constructor(rule: RestartRule, times: InstanceTimes) {
     this.#times = times
@@ -121,10 +129,17 @@ export class InstanceMachine {
         return this.#unusable(nowMs, event)
       case 'stop':
         return this.#stop(nowMs, event.hasVisitors ?? false)
+      case 'hurry':
+        if (this.#state === 'stopping' && this.#isDraining)
+          this.#wakeAtMs = Math.min(this.#wakeAtMs ?? Infinity, nowMs + event.limitMs)
+        return []
+      case 'evict':
+        if (this.#state !== 'stopping') return []
+        return this.#isDraining ? this.#end(nowMs) : this.#kill()
       case 'drained':
         return this.#state === 'stopping' && this.#isDraining ? this.#end(nowMs) : []
       case 'tick':
-        return this.#wakeAtMs !== undefined && nowMs >= this.#wakeAtMs ? this.#onTimeout(nowMs, event.lateReason) : []
+        return this.#wakeAtMs !== undefined && nowMs >= this.#wakeAtMs ? this.#onTimeout(nowMs, event) : []
     }
   }
 
@@ -196,6 +211,7 @@ export class InstanceMachine {
       case 'running':
         this.#transitionTo('stopping', nowMs + (hasVisitors ? visitorsTimeoutMs : drainTimeoutMs))
         this.#isDraining = true
+        this.#isLingering = false
         return ['drain']
       case 'starting':
         return this.#end(nowMs)
@@ -212,7 +228,10 @@ export class InstanceMachine {
     }
   }
 
-  #onTimeout(nowMs: number, lateReason = LONGER_TIMEOUT): InstanceAction[] {
+  #onTimeout(
+    nowMs: number,
+    { lateReason = LONGER_TIMEOUT, lingerMs }: InstanceEvent & { type: 'tick' },
+  ): InstanceAction[] {
     switch (this.#state) {
       case 'backoff':
         this.#restarts++
@@ -222,7 +241,12 @@ export class InstanceMachine {
         this.#reason = this.#fault
         return this.#kill()
       case 'stopping':
-        return this.#isDraining ? this.#end(nowMs) : this.#kill()
+        if (!this.#isDraining) return this.#kill()
+        if (lingerMs === undefined || this.#isLingering) return this.#end(nowMs)
+
+        this.#isLingering = true
+        this.#wakeAtMs = nowMs + lingerMs
+        return ['linger']
       case 'running':
       case 'failed':
       case 'stopped':

@@ -336,8 +336,9 @@ const MANIFEST = z
      */
     startTimeoutMs: MILLISECONDS.optional(),
     /**
-     * Timeout for running calls to finish, and separately for `cleanup`. For a program, it is the time between `stopSignal` and SIGKILL. A node
-     * that is shutting down waits this long too. Default: 5,000. It is 30,000 for HTTP requests from a gateway, for a program without `web`,
+     * Timeout for running work when the service is stopped, and separately for `cleanup`. An update gives tasks and calls
+     * [more time](deployments.md#running-work). For a program, it is the time between `stopSignal` and SIGKILL. A node that is shutting down
+     * waits this long too. Default: 5,000. It is 30,000 for HTTP requests from a gateway, for a program without `web`,
      * and for a container without `web` and ports.
      */
     stopTimeoutMs: MILLISECONDS.optional(),

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../base/time.ts'
 import type { Attempt, AttemptEnd, AttemptHost, HistoryEntry, Interruption } from './attempt.ts'
 
 /** How long a handler may go on after its timeout has aborted its signal. After that, only the end of its process can end the attempt. */
-const STUCK_AFTER_MS = 5 * 60_000
+export const STUCK_AFTER_MS = 5 * 60_000
 
 export interface InstanceTasksNeeds {
   clock: Clock
@@ -28,7 +28,9 @@ export class InstanceTasks {
   readonly #needs: InstanceTasksNeeds
   readonly #running = new Map<string, Running>()
   readonly #listeners = new Listeners()
-  #isOpen = true
+  #isClosed = false
+  #pauses = 0
+  #isAbandoned = false
 
   constructor(needs: InstanceTasksNeeds) {
     this.ping = needs.ping
@@ -37,7 +39,7 @@ export class InstanceTasks {
 
   /** Whether it takes new attempts. */
   get isOpen(): boolean {
-    return this.#isOpen
+    return !this.#isClosed && this.#pauses === 0
   }
 
   /** The number of running attempts that can still be expected to end. */
@@ -47,7 +49,7 @@ export class InstanceTasks {
 
   /** @see AttemptHost.run */
   run(attempt: Attempt): Promise<AttemptEnd> {
-    if (!this.#isOpen) return Promise.resolve({ type: 'returned' })
+    if (!this.isOpen) return Promise.resolve({ type: 'returned' })
 
     const { task } = attempt.start
     const running: Running = Promise.withResolvers<AttemptEnd>()
@@ -69,14 +71,38 @@ export class InstanceTasks {
     this.#needs.host.interrupt(task, interruption)
   }
 
-  /** Takes no more attempts, and lets other instances take each task over at its next step. Resolves when {@link count} is 0. */
-  finish(): Promise<void> {
-    if (this.#isOpen) for (const task of this.#running.keys()) this.interrupt(task, 'hand-over')
-    this.#isOpen = false
+  /**
+   * Takes no more attempts for now, and lets other instances take each task over at its next step.
+   * @returns a function that ends the pause
+   */
+  pause(): () => void {
+    this.#handOver()
+    this.#pauses++
+    return () => {
+      this.#pauses--
+      this.#isAbandoned &&= !this.isOpen
+    }
+  }
 
+  /** Like {@link pause}, but for good. Resolves as {@link idle} does. */
+  finish(): Promise<void> {
+    this.#handOver()
+    this.#isClosed = true
+    return this.idle()
+  }
+
+  /** Stops waiting for the attempts of a paused instance, because it is about to be stopped. @returns their number */
+  abandon(): number {
+    this.#isAbandoned = true
+    this.#listeners.emit()
+    return this.count
+  }
+
+  /** Resolves when an instance that is not open has no attempt left to wait for. */
+  idle(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
     const check = (): void => {
-      if (this.count > 0) return
+      if (this.count > 0 && !this.#isAbandoned) return
       unsubscribe()
       resolve()
     }
@@ -88,12 +114,16 @@ export class InstanceTasks {
   /** Ends the attempts that are left when the process has exited. */
   exited(reason: string, isCrash: boolean): void {
     const taskCount = this.#running.size
-    this.#isOpen = false
+    this.#isClosed = true
 
     for (const [task, { isStuck }] of this.#running) {
       if (isStuck) this.#end(task, STUCK)
       else this.#end(task, isCrash ? { type: 'crashed', reason, taskCount } : STOPPED)
     }
+  }
+
+  #handOver(): void {
+    if (this.isOpen) for (const task of this.#running.keys()) this.interrupt(task, 'hand-over')
   }
 
   #masked(end: AttemptEnd): AttemptEnd {
@@ -117,7 +147,7 @@ export class InstanceTasks {
     this.#running.delete(task)
     running?.stuckTimer?.cancel()
     running?.resolve(this.#masked(end))
-    if (!this.#isOpen) this.#listeners.emit()
+    if (!this.isOpen) this.#listeners.emit()
   }
 }
 

@@ -44,6 +44,11 @@ export class WebLink {
     return stream
   }
 
+  /** Closes all connections. */
+  close(): void {
+    this.#session?.destroy()
+  }
+
   #begin(): ClientHttp2Session {
     const session = connect('http://service', {
       createConnection: () => this.#socket,

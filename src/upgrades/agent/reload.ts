@@ -25,6 +25,8 @@ const STATUS = z.object({
   nodejs: z.string().optional(),
   /** Why the last request was refused. `count` tells one refusal from the next. */
   refusal: z.object({ count: z.int(), reason: z.string() }).optional(),
+  /** What the node process is waiting for before it exits. */
+  wait: z.object({ text: z.string(), limitMs: z.number() }).optional(),
 })
 type Status = z.output<typeof STATUS>
 
@@ -37,9 +39,14 @@ export interface ReloadNeeds {
   restart(): void
 }
 
+export interface ReloadStatus {
+  /** Notifies {@link requestReload} that the node process waits before it exits. */
+  waiting(text: string, limitMs: number): void
+}
+
 /** Makes a running node respond to {@link requestReload}. Never rejects. */
-export async function acceptReloads(needs: ReloadNeeds): Promise<void> {
-  if (process.platform !== 'linux') return
+export async function acceptReloads(needs: ReloadNeeds): Promise<ReloadStatus | undefined> {
+  if (process.platform !== 'linux') return undefined
   const { log, config } = needs
   const identify = async (pid: number) => ({ pid, startTicks: (await statOf(pid))?.startTicks ?? 0 })
   const status: Status = {
@@ -67,6 +74,13 @@ export async function acceptReloads(needs: ReloadNeeds): Promise<void> {
   }
   process.on(RELOAD_SIGNAL, () => void onRequest())
   save()
+
+  return {
+    waiting(text, limitMs) {
+      status.wait = { text, limitMs }
+      save()
+    },
+  }
 }
 
 /**
@@ -74,16 +88,25 @@ export async function acceptReloads(needs: ReloadNeeds): Promise<void> {
  * exited.
  * @throws {CliError} P2P_CLI_UNREACHABLE if no node is running or it does not come back; P2P_CLI_USAGE if the node refuses
  */
-export async function requestReload(stateDirectory: string): Promise<void> {
+export async function requestReload(stateDirectory: string, onWait?: (text: string) => void): Promise<void> {
   const before = readStatus(stateDirectory)
   if (!before || !(await isAlive(before.node))) {
     const message = `No running node was found in ${stateDirectory}. It may still be starting, or use another state_directory. Try again, or restart it`
     throw new CliError('P2P_CLI_UNREACHABLE', message)
   }
   process.kill(before.node.pid, RELOAD_SIGNAL)
-  for (const untilMs = performance.now() + RELOAD_MS_MAX; performance.now() < untilMs; await sleep(POLL_MS)) {
-    const { node, refusal } = readStatus(stateDirectory) ?? before
+  let waitMs: number | undefined
+  for (
+    const untilMs = performance.now() + RELOAD_MS_MAX;
+    performance.now() < untilMs + (waitMs ?? 0);
+    await sleep(POLL_MS)
+  ) {
+    const { node, refusal, wait } = readStatus(stateDirectory) ?? before
     if (node.pid !== before.node.pid) return
+    if (wait && waitMs === undefined) {
+      waitMs = wait.limitMs
+      onWait?.(wait.text)
+    }
     if (refusal && refusal.count !== before.refusal?.count)
       throw new CliError('P2P_CLI_USAGE', `The node refused to reload, and nothing was changed: ${refusal.reason}`)
     if (before.shim && !(await isAlive(before.shim))) break

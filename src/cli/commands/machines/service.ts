@@ -111,7 +111,7 @@ async function reloadService(cli: CliContext, flags: FlagsOf<typeof reloadServic
   if (file === undefined) throw usageError("No system service is installed. Name the node's config file with --config")
   if (flags.config === undefined) requireRoot(cli, ['reload'])
   const { stateDirectory } = loadConfig({ file, workingDirectory, environment })
-  await (await cli.loadNodeRunner()).requestReload(stateDirectory)
+  await (await cli.loadNodeRunner()).requestReload(stateDirectory, (text) => cli.stderr.write(`${text}\n`))
   cli.stderr.write('Reloaded\n')
 }
 

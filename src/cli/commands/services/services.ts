@@ -5,6 +5,7 @@ import { UNVERSIONED } from '../../../bundles/contract/artifact.ts'
 import { versionText } from '../../../deploy/contract/deployment.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
+import { finishingText } from '../../../base/services/running-work.ts'
 import { isBuiltInService } from '../../../base/services/service-name.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
@@ -70,7 +71,8 @@ async function listServices(cli: CliContext, flags: Flags): Promise<void> {
   )
   if (flags.output !== 'table') return
   const style = styler(cli.stderr, cli.environment)
-  for (const { service, problems } of found) {
+  for (const { service, problems, finishing = [] } of found) {
+    for (const instance of finishing) cli.stderr.write(`${plain(finishingText(instance, instance.node_id))}\n`)
     for (const problem of problems) {
       // Some messages already start with the service name.
       const text = problem.startsWith(`${service} `) ? problem.slice(service.length + 1) : problem
@@ -134,7 +136,7 @@ function moveFacts({ move, last_move: last }: ApiDeploymentStatus): (readonly [s
 }
 
 function deployed(cli: CliContext, status: ApiDeploymentStatus): string {
-  const { deployment, healthy, running, wanted, instances, problems, data } = status
+  const { deployment, healthy, running, wanted, instances, finishing = [], problems, data } = status
   const { version } = deployment
   const head = facts(cli, [
     ['Deployed', `${version === UNVERSIONED ? '' : `${plain(version)}, `}generation ${deployment.generation}`],
@@ -144,6 +146,7 @@ function deployed(cli: CliContext, status: ApiDeploymentStatus): string {
       'Instances',
       `${healthy} healthy, ${running} running, ${wanted} desired${deployment.is_stopped ? '; stopped' : ''}`,
     ],
+    ...finishing.map((instance) => ['Note', plain(finishingText(instance, instance.node_id))] as const),
     ['Data', data && `on ${data.node_ids.map(plain).join(', ')}`],
     ...moveFacts(status),
     ...Object.entries(deployment.uses ?? {}).map(([name, target]) => ['Uses', plain(`${name}=${target}`)] as const),

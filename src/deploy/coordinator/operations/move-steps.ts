@@ -1,6 +1,7 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isOnline } from '../../../base/cluster/member.ts'
 import { codeOf, messageOf } from '../../../base/errors.ts'
+import { finishingText } from '../../../base/services/running-work.ts'
 import type { Clock } from '../../../base/time.ts'
 import { hasBucketCopies } from '../../../buckets/contract/bucket-schemas.ts'
 import type { DeploymentStatus } from '../../contract/deployment.ts'
@@ -159,6 +160,8 @@ async function evacuate(
     if (names.length > 0) context.report(`Still running: ${names.join(', ')}`)
     return present.every(isSettled) && present.filter((status) => !isKept(status))
   }, JOB_WAIT_MS_MAX)
+  if (isLast) await untilFinished(orchestrator, nodeId, context)
+
   const stuck = isLast ? await leaveDns(router(), nodeId, context) : []
   const notes = stuck.length > 0 ? [...(warnings ?? []), ...stuck] : warnings
   if (!isLast || left.length === 0) return { state: 'succeeded', notes }
@@ -167,6 +170,22 @@ async function evacuate(
     notes,
     message: `Still running: ${left.map((each) => withProblems(each, nodeId, true)).join(', ')}`,
   }
+}
+
+/** Waits for the old instances on a node, because whoever drains it is about to shut it down. */
+async function untilFinished(
+  orchestrator: StoredOrchestrator,
+  nodeId: NodeId,
+  context: StepContext<'evacuate'>,
+): Promise<void> {
+  await context.until(() => {
+    const instance = orchestrator
+      .list()
+      .flatMap(({ finishing = [] }) => finishing)
+      .find((each) => each.nodeId === nodeId)
+    if (instance) context.report(finishingText(instance, nodeId))
+    return instance === undefined
+  }, JOB_WAIT_MS_MAX)
 }
 
 /** Waits until DNS sends no more clients to the node's gateway. @returns a warning if that cannot be achieved now */

@@ -1,4 +1,5 @@
 import { DeployError } from '../../../base/errors.ts'
+import { finishingText, hasWork } from '../../../base/services/running-work.ts'
 import type { ArtifactStore } from '../../../bundles/index.ts'
 import type { DeploymentStatus, DeployRequest } from '../../contract/deployment.ts'
 import { targetOf } from '../../contract/operation.ts'
@@ -366,8 +367,13 @@ async function outcomeOf(
     plan.rollout.to === generation
       ? plan.rollout
       : (await state.history(service)).find(({ deployment }) => deployment.generation === generation)
-  if (rollout?.state === 'succeeded') return needs.rollouts.afterRollout(service, context)
-  return { state: 'failed', message: rollout?.reason ?? 'another change replaced it' }
+  if (rollout?.state !== 'succeeded')
+    return { state: 'failed', message: rollout?.reason ?? 'another change replaced it' }
+
+  const result = await needs.rollouts.afterRollout(service, context)
+  const { finishing = [] } = needs.orchestrator.list([service])[0] ?? {}
+  const notes = finishing.filter(hasWork).map((instance) => finishingText(instance, instance.nodeId))
+  return notes.length > 0 ? { ...result, notes: [...(result.notes ?? []), ...notes] } : result
 }
 
 function rolloutOf({ state }: ServiceStepNeeds, step: Step<'deploy'>): ServicePlan['rollout'] | undefined {
@@ -397,6 +403,9 @@ export function hasTakenOver({ state }: Pick<ServiceStepNeeds, 'state'>, success
   return plan !== undefined && plan.rollout.state !== 'failed' && !plan.job
 }
 
-function isActive({ instances }: DeploymentStatus): boolean {
-  return instances.some(({ state }) => state === 'starting' || state === 'running' || state === 'stopping')
+function isActive({ instances, finishing }: DeploymentStatus): boolean {
+  return (
+    finishing !== undefined ||
+    instances.some(({ state }) => state === 'starting' || state === 'running' || state === 'stopping')
+  )
 }

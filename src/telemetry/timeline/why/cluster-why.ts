@@ -117,6 +117,7 @@ async function serviceAnswer(
         ...deployed.deployment,
         problems: deployed.problems,
         strays: deployed.strays,
+        finishing: deployed.finishing,
         job: deployed.job,
         replication: deployed.replication,
         hold: deployed.hold,

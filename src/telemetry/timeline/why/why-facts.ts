@@ -1,3 +1,4 @@
+import type { RunningWork } from '../../../base/services/running-work.ts'
 import type { StrayInstance } from '../../../base/services/stray-instance.ts'
 import type { NodeId, NodeRole } from '../../../base/cluster/identity.ts'
 import type { LogLine } from '../../contract/log-line.ts'
@@ -38,6 +39,7 @@ export interface ServiceWhyFacts extends WhyContext {
     /** Why fewer instances are running than desired. */
     problems: readonly string[]
     strays?: readonly StrayInstance[] | undefined
+    finishing?: readonly (RunningWork & { id: string; nodeId: NodeId })[] | undefined
     job?: DeployedService['job']
     replication?: DeployedService['replication']
     /** Set while an operation keeps the service stopped. */

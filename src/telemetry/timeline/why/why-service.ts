@@ -1,3 +1,4 @@
+import { finishingText } from '../../../base/services/running-work.ts'
 import { causeOfOutput, WORKER_TIMEOUT, WORKER_TIMEOUT_ADVICE } from '../../../base/services/failure-cause.ts'
 import { strayInstanceText } from '../../../base/services/stray-instance.ts'
 import type { LogLine } from '../../contract/log-line.ts'
@@ -145,6 +146,7 @@ function describeState(facts: ServiceWhyFacts, main?: Problem): string[] {
     const { waitsBecause: why } = deployment.change
     sentences.push(`A rollout of version ${deployment.version} is in progress${why === undefined ? '' : `; ${why}`}`)
   }
+  for (const instance of deployment?.finishing ?? []) sentences.push(finishingText(instance, instance.nodeId))
   sentences.push(...titlesOf(failedEngines(facts)))
 
   const exits = recentExits(facts)

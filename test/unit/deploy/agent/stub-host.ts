@@ -24,6 +24,8 @@ export class StubHost implements ServiceHost {
   readonly pauses = new Set<{ name: string }>()
   readonly expected = new Set<string>()
   readonly folders = new Set<string>()
+  /** Services that have an old instance with a running task. */
+  readonly busy = new Set<string>()
   /** Deployed services that have written data. */
   readonly data = new Set<string>()
   /** A file that each of these services keeps in its home folder. */
@@ -127,6 +129,7 @@ export class StubHost implements ServiceHost {
       return {
         ...state,
         origin: 'deployed',
+        ...(this.busy.has(name) && { finishing: [{ id: `${name}#0`, generation, tasks: 1, calls: 0 }] }),
         ...(this.data.has(name) && { hasData: true }),
         ...(this.homes.has(name) && { homeEntry: this.homes.get(name) }),
       }
@@ -198,6 +201,14 @@ export class StubHost implements ServiceHost {
     this.#stopped.delete(name)
     this.#states.delete(name)
     this.notify()
+  }
+
+  async retire(name: string): Promise<boolean> {
+    if (!this.busy.has(name)) return false
+
+    const spec = this.specs.get(name)
+    if (spec) this.specs.set(name, { ...spec, instances: 0 })
+    return true
   }
 
   async stop(name: string): Promise<void> {

@@ -222,6 +222,41 @@ test('a drain fails if its suspected node dies with the data', async (t) => {
   assert.equal((await ended(cluster))?.state, 'failed')
 })
 
+/** Drains the node of `shop-web` while its instance is running a task. */
+async function drainedWhileBusy(t: TestContext) {
+  const cluster = await started(t)
+  await ended(cluster, deploy(cluster, { web: 1 }))
+  const [from = ''] = Object.keys(cluster.running('shop-web'))
+  const host = cluster.host(from)
+  host.busy.add('shop-web')
+
+  const { id } = await leaderOf(cluster).operations.drain(from, 'ada')
+  await cluster.pass(10 * 60_000)
+  assert.ok(!host.calls.includes('remove shop-web'))
+  assert.match(JSON.stringify(leaderOf(cluster).operations.get(id)), /shop-web#0 on w\d is finishing 1 task/)
+  return { cluster, host }
+}
+
+test('a drain waits for the task of an instance that has been replaced elsewhere', async (t) => {
+  const { cluster, host } = await drainedWhileBusy(t)
+  await cluster.loseCoordinatorsPower()
+  await cluster.pass(60_000)
+  const { healthy, instances, finishing } = cluster.orchestrator.get('shop-web')
+  assert.deepEqual([healthy, instances.length, finishing?.length], [1, 1, 1])
+
+  host.busy.clear()
+  host.notify()
+  assert.equal((await ended(cluster))?.state, 'succeeded')
+  assert.ok(host.calls.includes('remove shop-web'))
+})
+
+test('stopping a service also stops the instance that is finishing on its former node', async (t) => {
+  const { cluster, host } = await drainedWhileBusy(t)
+  await cluster.orchestrator.stop('shop-web', 'ada')
+  await cluster.pass(1_000)
+  assert.ok(host.calls.includes('remove shop-web'))
+})
+
 test('a drain waits while its gateway leaves DNS, and warns if the provider fails', async (t) => {
   const cluster = await started(t)
   const withdrawal = { text: 'shop.example still names w1', isStuck: false }

@@ -56,3 +56,28 @@ test('counts a stream until it is read, cancelled or fails', async () => {
   assert.equal(counter.count, 0)
   await counter.idle()
 })
+
+test('follows the calls that are running now, and not later ones', async () => {
+  const counter = new CallCounter()
+  const early = Promise.withResolvers<number>()
+  void track(counter, early.promise)
+  const running = counter.running()
+  void track(counter, new Promise(() => {}))
+
+  early.resolve(1)
+  await Promise.all(running.map(({ ended }) => ended))
+  assert.deepEqual([running.map(({ count }) => count), counter.unanswered], [[0], 1])
+})
+
+test('ends a stream that is waiting for its next item', async () => {
+  const counter = new CallCounter()
+  let isClosed = false
+  const items = { next: () => new Promise(() => {}), return: async () => ({ done: (isClosed = true) }) }
+  const stream = await track(counter, Promise.resolve({ [Symbol.asyncIterator]: () => items }))
+  const read = allOf(stream as AsyncIterable<unknown>)
+  assert.deepEqual([counter.count, counter.unanswered], [1, 0])
+
+  counter.endStreams(new Error('stopping'))
+  await assert.rejects(read, /stopping/)
+  assert.deepEqual([counter.count, isClosed], [0, true])
+})

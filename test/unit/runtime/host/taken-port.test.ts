@@ -27,7 +27,7 @@ function start() {
       probe: () => async () => {},
     },
     { id: 'shop#1', spec, processStartMs: 60_000, startTimeoutMs: 60_000, stopTimeoutMs: 1_000 } as unknown as RunSpec,
-    { claim: ignore, changed: ignore, forgetResults: ignore },
+    { claim: ignore, changed: ignore, forgetResults: ignore, replaceStuck: ignore },
   )
   supervisor.start()
   const crash = (reason: string) => {

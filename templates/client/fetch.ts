@@ -7,6 +7,36 @@ export interface CallOptions {
 
 export interface TaskOptions extends CallOptions {
   delayMs?: number | undefined
+  /** Prevents duplicates: the same ID for the same method gives the same task, for as long as that is kept. */
+  id?: string | undefined
+  /** The method's tasks with the same key run one at a time, in the order in which they were queued. */
+  key?: string | undefined
+}
+
+export interface TaskInfo {
+  task: string
+  /** As `service/method`. */
+  method: string
+  state: 'waiting' | 'running' | 'sleeping' | 'succeeded' | 'dead' | 'cancelled'
+  /** The number of attempts that have failed. */
+  attempts: number
+  /** Why it has failed last, is waiting or was cancelled. */
+  reason: string
+  progress?: unknown
+  result?: unknown
+  /** The names of the signals that it is waiting for. */
+  waitsFor?: string[]
+}
+
+/** Reads and controls the tasks of the program's project. Each takes the ID that `later` has returned. */
+export interface TaskClient {
+  get(task: string, options?: CallOptions): Promise<TaskInfo>
+  /** Waits until the task has finished. Rejects with P2P_TASK_FAILED if it is dead or cancelled. */
+  result<Result = unknown>(task: string, options?: CallOptions): Promise<Result>
+  /** Resolves once the signal is stored. It is kept until the task waits for it. */
+  signal(task: string, name: string, data?: unknown, options?: CallOptions): Promise<void>
+  /** Resolves to false if the task had already finished. */
+  cancel(task: string, options?: CallOptions): Promise<boolean>
 }
 
 interface Problem {
@@ -45,34 +75,61 @@ export function createClient(
   methods: string[],
   defaults: CallOptions,
 ): unknown {
-  async function post(path: string, params: unknown, options: CallOptions | undefined): Promise<unknown> {
+  async function send(method: string, path: string, body: unknown, options: CallOptions = {}): Promise<unknown> {
     if (!url)
       throw new Error(`The client of ${service} has no URL. Pass a variable that p2p.yaml sets to "{url:${service}}"`)
 
-    const { traceparent, timeoutMs, signal = null } = { ...defaults, ...options }
+    const { traceparent, timeoutMs, signal = null, ...others } = { ...defaults, ...options }
+    const [unknown] = Object.keys(others)
+    if (unknown !== undefined) throw new TypeError(`Unknown option ${unknown}. Only "later" has delayMs, id and key`)
+
     const headers: Record<string, string> = { 'content-type': 'application/json' }
     if (typeof traceparent === 'string') headers['traceparent'] = traceparent
     if (timeoutMs !== undefined) headers['x-p2p-timeout-ms'] = String(Math.ceil(timeoutMs))
 
     const response = await fetch(`${url}/${path}`, {
-      method: 'POST',
+      method,
       headers,
-      body: JSON.stringify(params ?? {}),
+      body: body === undefined ? null : JSON.stringify(body),
       signal,
     })
     if (!response.ok) throw new CallError((await response.json()) as Problem)
     return response.headers.get('content-type') === 'application/x-ndjson' ? itemsOf(response) : response.json()
   }
 
-  const calls = methods.map((name) => [name, (params?: unknown, options?: CallOptions) => post(name, params, options)])
-  const tasks = methods.map((name) => [
+  function queue(
+    name: string,
+    params: unknown,
+    { delayMs = 0, id, key, ...options }: TaskOptions = {},
+  ): Promise<unknown> {
+    const query = new URLSearchParams({ delay_ms: String(Math.ceil(delayMs)) })
+    if (id !== undefined) query.set('id', id)
+    if (key !== undefined) query.set('key', key)
+    return send('POST', `later/${name}?${query.toString()}`, params ?? {}, options)
+  }
+
+  const at = (task: string): string => `tasks/${encodeURIComponent(task)}`
+  const tasks: Record<keyof TaskClient, unknown> = {
+    get: (task: string, options?: CallOptions) => send('GET', at(task), undefined, options),
+    result: (task: string, options?: CallOptions) => send('GET', `${at(task)}/result`, undefined, options),
+    signal: async (task: string, name: string, data?: unknown, options?: CallOptions) => {
+      await send('POST', `${at(task)}/signals/${encodeURIComponent(name)}`, data, options)
+    },
+    cancel: (task: string, options?: CallOptions) => send('POST', `${at(task)}/cancel`, undefined, options),
+  }
+
+  const calls = methods.map((name) => [
     name,
-    (params?: unknown, options?: TaskOptions) =>
-      post(`later/${name}?delay_ms=${Math.ceil(options?.delayMs ?? 0)}`, params, options),
+    (params?: unknown, options?: CallOptions) => send('POST', name, params ?? {}, options),
   ])
+  const later = methods.map((name) => [name, (params?: unknown, options?: TaskOptions) => queue(name, params, options)])
   const client = Object.fromEntries(calls)
-  // A method may be named "later" too.
-  return { ...client, later: Object.assign(client.later ?? {}, Object.fromEntries(tasks)) }
+  // A method may be named "later" or "tasks" too.
+  return {
+    ...client,
+    later: Object.assign(client.later ?? {}, Object.fromEntries(later)),
+    tasks: Object.assign(client.tasks ?? {}, tasks),
+  }
 }
 
 async function* itemsOf(response: Response): AsyncGenerator {

@@ -135,10 +135,10 @@ export class ProgramCalls implements MethodServer {
 
     const place = { path: path.replace(/\?.*/s, ''), traceId }
     try {
-      const { method, params, target, isTask } = await readProgramCall(request, connection.service, path)
+      const { method, params, target, kind } = await readProgramCall(request, connection.service, path)
       const call = this.#callOf(request, connection.caller, traceId, cancellation)
       const result = await callAs(method, params, call, target)
-      await writeResult(response, { method, result, isTask }, place)
+      await writeResult(response, { method, result, kind }, place)
     } catch (error) {
       if (!(error instanceof P2PError)) log.error('A call from a program failed', { trace_id: traceId, error })
       if (!request.complete) response.shouldKeepAlive = false

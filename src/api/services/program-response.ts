@@ -2,8 +2,9 @@ import { type ServerResponse, STATUS_CODES } from 'node:http'
 import { pipeline } from 'node:stream/promises'
 import { ERROR_CODES } from '../../base/errors.ts'
 import { isStream, textOf } from '../../rpc/index.ts'
-import { itemText } from '../../service/index.ts'
+import { itemText, type TaskInfo } from '../../service/index.ts'
 import { problemHeaders, problemOf, type ProblemPlace, type ProblemResponse } from '../server/problem.ts'
+import type { ProgramCall } from './program-request.ts'
 
 const OK = 200
 const ACCEPTED = 202
@@ -13,11 +14,17 @@ const UNPROCESSABLE = 422
 /** Sends a method's result as JSON, or its stream as one line for each item. @throws {RpcError} P2P_RPC_INVALID_RESULT */
 export async function writeResult(
   response: ServerResponse,
-  { method, result, isTask }: { method: string; result: unknown; isTask: boolean },
+  { method, result, kind }: Pick<ProgramCall, 'method' | 'kind'> & { result: unknown },
   place: ProblemPlace,
 ): Promise<void> {
   if (!isStream(result)) {
-    send(response, isTask ? ACCEPTED : OK, { 'content-type': 'application/json' }, textOf(method, result ?? null))
+    const value = kind === 'task-result' ? (result as TaskInfo).result : result
+    send(
+      response,
+      kind === 'later' ? ACCEPTED : OK,
+      { 'content-type': 'application/json' },
+      textOf(method, value ?? null),
+    )
     return
   }
 

@@ -8,6 +8,8 @@ import { docComment } from './type-of-schema.ts'
 const RESERVED_TYPES = [
   'CallOptions',
   'TaskOptions',
+  'TaskInfo',
+  'TaskClient',
   'CallError',
   'Problem',
   'Error',
@@ -49,6 +51,7 @@ export function ${factory}(url: string | undefined, defaults: CallOptions = {}) 
     /** Queues a task, which is retried until it succeeds. */
     later: {
 ${tasks.join('')}    }
+    tasks: TaskClient
   }
 }
 `

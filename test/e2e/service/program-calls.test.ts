@@ -38,6 +38,7 @@ export default defineService({
     }),
     audit: define({ callers: ['other'], handler: () => 1 }),
     note: define({ params: z.strictObject({ text: z.string() }), handler: ({ text }) => void notes.push(text) }),
+    approve: define({ handler: async (_, { task }) => ({ by: await task.waitFor('ap/proval') }) }),
     notes: define({ public: true, handler: () => notes }),
     wait: define({ handler: (_, { signal }) => new Promise((end) => { notes.push('waiting'); signal.onabort = () => end(notes.push('aborted')) }) }),
     count: define({ stream: true, item: z.int(), async *handler() { yield 1; yield 2; throw new ServiceError('EMPTY', 'Nothing is left') } }),
@@ -93,6 +94,16 @@ test('programs call the services of their project', (t) =>
         ['/..%2Fsystem%2Flist_tasks', {}, 404, /URL\/METHOD/],
         ['/audit', {}, 403, /only these services/],
         ['/later/note?delay_ms=soon', {}, 400, /delay_ms/],
+        ['/later/note?priority=1', {}, 400, /only have id, key and delay_ms/],
+        ['/later/note?id=a&id=b', {}, 400, /id twice/],
+        ['/later/note?id=', {}, 400, /id/],
+        ['/later/note?key=%ff', {}, 400, /percent-encoding/],
+        ['/tasks/unknown/cancel', {}, 404, /P2P_TASK_NOT_FOUND/],
+        ['/tasks/unknown/cancel', { force: true }, 400, /Only a signal has a body/],
+        ['/tasks/unknown/cancel?force=1', {}, 400, /no query/],
+        ['/tasks/unknown/signals/a', Buffer.from('yes'), 400, /not valid JSON/],
+        ['/tasks/unknown/retry', {}, 404, /signals\/NAME/],
+        ['/tasks/unknown', {}, 405, /Send GET/],
       ]
       for (const [path, body, status, text] of failures) {
         const [actual, problem] = await post(url + path, body)
@@ -153,6 +164,36 @@ test('programs call the services of their project', (t) =>
       await eventually(site.notes, (notes) => notes.at(-1) === 'aborted')
     })
 
+    await t.test('a task is queued once, and only its own project reads, signals and cancels it', async () => {
+      const get = async (address: string, headers = {}): Promise<[number, Record<string, unknown>]> => {
+        const response = await fetch(address, { headers })
+        return [response.status, (await response.json()) as Record<string, unknown>]
+      }
+      const queued = await post(`${url}/later/approve?id=order+1&key=ada`, {})
+      const task = `/tasks/${String(queued[1]['task'])}`
+
+      assert.equal(queued[0], 202)
+      for (const id of ['order 1', '"order 1"'])
+        assert.deepEqual(await post(`${url}/later/approve?key=ada`, {}, { 'idempotency-key': id }), queued)
+      assert.equal((await post(`${url}/later/approve?id=a`, {}, { 'idempotency-key': 'b' }))[0], 400)
+      assert.equal((await post(`${url}/later/approve?id=order+1&key=ada`, { other: 1 }))[0], 409)
+
+      await eventually(
+        () => get(url + task),
+        ([, { state }]) => state === 'sleeping',
+      )
+      assert.equal((await get(`${url}${task}/result`, { 'x-p2p-timeout-ms': '50' }))[0], 504)
+
+      const staging = await urlOf('shop-staging-web')
+      assert.equal((await get(staging + task))[0], 404)
+      assert.equal((await post(`${staging}${task}/cancel`, {}))[0], 404)
+
+      assert.deepEqual(await post(`${url}${task}/signals/ap%2Fproval`, 'finance'), [200, null])
+      assert.deepEqual(await get(`${url}${task}/result`), [200, { by: 'finance' }])
+      assert.deepEqual(await post(`${url}${task}/cancel`, {}), [200, false])
+      assert.equal((await post(`${url}${task}/signals/late`, {}))[0], 409)
+    })
+
     await t.test('the generated client compiles, calls, streams and queues tasks', async () => {
       const folder = join(site.cwd, 'client')
       await writeFolder(folder, {
@@ -166,6 +207,15 @@ test('programs call the services of their project', (t) =>
           await stock.reserve({ item: 7 }).catch(note)
           try { for await (const item of await stock.count()) seen.push(item + 10) } catch (error) { note(error) }
           seen.push(typeof (await stock.later.note({ text: 'queued' }, { delayMs: 10 })).task)
+          const { task } = await stock.later.approve({}, { id: 'a&b=ü', key: 'k' })
+          const next = await stock.later.approve({}, { key: 'k' })
+          seen.push(task === (await stock.later.approve({}, { id: 'a&b=ü', key: 'k' })).task)
+          seen.push((await stock.tasks.get(next.task)).state, await stock.tasks.cancel(next.task))
+          await stock.tasks.result(next.task).catch(note)
+          await stock.tasks.signal(task, 'ap/proval')
+          seen.push(await stock.tasks.result(task))
+          // @ts-expect-error
+          await stock.notes({}, { id: 'a' }).catch((error: Error) => seen.push(error.name))
           console.log(JSON.stringify(seen))`,
       })
       await p2pRunner({ cwd: join(site.cwd, 'shop'), env: site.env })(
@@ -183,7 +233,8 @@ test('programs call the services of their project', (t) =>
 
       const { stdout } = await runProgram(process.execPath, ['use.ts'], { cwd: folder })
       const invalid = [400, 'P2P_RPC_INVALID_PARAMS']
-      assert.deepEqual(JSON.parse(stdout), ['SHOP-STOCK', [422, 'SOLD_OUT'], invalid, 11, 12, [422, 'EMPTY'], 'string'])
+      const tasks = ['string', true, 'waiting', true, [422, 'P2P_TASK_FAILED'], { by: true }, 'TypeError']
+      assert.deepEqual(JSON.parse(stdout), ['SHOP-STOCK', [422, 'SOLD_OUT'], invalid, 11, 12, [422, 'EMPTY'], ...tasks])
       await eventually(site.notes, (notes) => notes.includes('queued'))
     })
 

@@ -123,7 +123,7 @@ test('generates a file that compiles and types calls, targets, tasks and keys', 
   const good = [
     "const title: string = (await s.library.lend({ id: 7 })).title; await s.library.coordinator.lend({ id: 7, days: 3 }); await s.library['edge-1']?.lend({ id: 1 })",
     "await proxy.stock.reserve({ id: 1 }); await s['shop-stock'].reserve({ id: 1 }); await proxy.untyped.anything()",
-    'const { task } = await proxy.stock.later.reserve({ id: 1 }, { delayMs: 5 }); task.trim(); await s.library.later.anything()',
+    'const { task } = await proxy.stock.later.reserve({ id: 1 }, { delayMs: 5, id: "a", key: "b" }); task.trim(); await s.library.later.anything()',
     'await s.library.anything(); for await (const line of await s.library.tail()) line.trim(); void title; export {}',
   ]
   writeFileSync(join(folder, 'good.ts'), use(good.join('\n')))

@@ -35,15 +35,30 @@ class Proxy:
         timeout: float | None = None,
         retries: int | None = None,
         delay: float | None = None,
+        id: str | None = None,
+        key: str | None = None,
         subject: Mapping[str, Any] | None = None,
         call: Call | None = None,
     ) -> Proxy:
-        """Returns a proxy with these options. Times are in seconds, and `delay` is for tasks.
+        """Returns a proxy with these options. Times are in seconds.
+
+        `timeout` and `retries` are only for calls, and `delay`, `id` and `key` are only for tasks.
 
         With `call=current_call()`, the proxy stays part of that call in a function that another task or thread runs.
         """
-        options = {"timeoutMs": milliseconds(timeout), "retries": retries, "delayMs": milliseconds(delay)}
-        given = {name: it for name, it in {**options, "subject": subject}.items() if it is not None}
+        options = {
+            "timeoutMs": milliseconds(timeout),
+            "retries": retries,
+            "delayMs": milliseconds(delay),
+            "taskId": id,
+            "key": key,
+            "subject": subject,
+        }
+        for name, text in (("id", id), ("key", key)):
+            if text is not None and not isinstance(to_json(text), str):
+                raise TypeError(f"{name} must be a string. Write {name}=str(...)")
+
+        given = {name: it for name, it in options.items() if it is not None}
         return Proxy(self._link, {**self._options, **to_json(given)}, call or self._bound_call)
 
     def __getitem__(self, service: str) -> Route:
@@ -85,18 +100,46 @@ class Route:
         return self._proxy._call(self._path, _sendable(params, "", f"Cannot call {name}"), call)
 
 
+class Tasks:
+    """Reads and controls the tasks of the service's project. Each method takes the ID that `later` has returned."""
+
+    def __init__(self, proxy: Proxy) -> None:
+        self._proxy = proxy
+
+    def get(self, task: str, *, call: Call | None = None) -> Coroutine[Any, Any, dict[str, Any]]:
+        """Returns its `state`, `attempts` and `reason`, and its `progress`, `result` and `waitsFor` if it has them."""
+        return self._proxy(call=call).system.local.use_task(action="get", task=task)
+
+    def result(self, task: str, *, timeout: float | None = None, call: Call | None = None) -> Coroutine[Any, Any, Any]:
+        """Waits until the task has finished. Raises `CallError` with P2P_TASK_FAILED if it is dead or cancelled."""
+        return _result_of(self._proxy(timeout=timeout, call=call).system.local.use_task(action="result", task=task))
+
+    def signal(self, task: str, name: str, data: Any = None, *, call: Call | None = None) -> Coroutine[Any, Any, None]:
+        """Stores a signal, which is kept until the task waits for it. Without `data`, the task gets True."""
+        given = {} if data is None else {"data": data}
+        return self._proxy(call=call).system.local.use_task(action="signal", task=task, name=name, **given)
+
+    def cancel(self, task: str, *, call: Call | None = None) -> Coroutine[Any, Any, bool]:
+        """Cancels a running attempt, and starts no further one. Returns False if the task had already finished."""
+        return self._proxy(call=call).system.local.use_task(action="cancel", task=task)
+
+
 class Event(NamedTuple):
     topic: str
     service: str
     node_id: str
 
 
-class Confirmation:
-    """The node's response to a request that is already on its way. If nobody awaits it, a failure is logged."""
+class Confirmation(Coroutine[Any, Any, None]):
+    """The node's response to a request that is already on its way. If nobody awaits it, a failure is logged.
+
+    It is a coroutine, because `asyncio.run` and `create_task` accept nothing else. A native one would warn if unused.
+    """
 
     def __init__(self, response: concurrent.futures.Future[Message] | None) -> None:
         self._response = response
         self._is_awaited = False
+        self._waiting = self.__await__()
         if response:
             context = contextvars.copy_context()
             response.add_done_callback(lambda done: context.run(self._report, done))
@@ -105,6 +148,15 @@ class Confirmation:
         self._is_awaited = True
         if self._response:
             yield from asyncio.wrap_future(self._response).__await__()
+
+    def send(self, value: Any, /) -> Any:
+        return self._waiting.send(value)
+
+    def throw(self, /, *error: Any) -> Any:
+        return self._waiting.throw(*error)
+
+    def close(self) -> None:
+        self._waiting.close()
 
     def _report(self, response: concurrent.futures.Future[Message]) -> None:
         if not self._is_awaited and response.exception():
@@ -121,7 +173,7 @@ class Events:
         #: The subscriptions that must succeed for the service to start. None once it has started.
         self._starting: list[Confirmation] | None = []
 
-    def publish(self, topic: str, data: Any = None, *, call: Call | None = None) -> Awaitable[None]:
+    def publish(self, topic: str, data: Any = None, *, call: Call | None = None) -> Coroutine[Any, Any, None]:
         """Publishes immediately. Await the result to know that the node has accepted the event.
 
         The event is part of `call`, by default the current call.
@@ -185,6 +237,10 @@ def _sendable(value: Any, root: str, failure: str) -> Any:
         return to_json(value)
     except BadValue as error:
         raise ValueError(f"{failure}: {error.place(root)} {error}") from None
+
+
+async def _result_of(info: Awaitable[Message]) -> Any:
+    return (await info).get("result")
 
 
 async def _items_of(link: Link, stream: int) -> AsyncIterator[Any]:

@@ -44,13 +44,24 @@ class CallError(Exception):
         return self.details.get("reason")
 
 
+class StepError(Exception):
+    """A step has raised an exception of the class `name`, which is neither a `ServiceError` nor a `CallError`.
+
+    A saved failure has lost its class, so the first run gets this too, with the real exception as its `__cause__`.
+    """
+
+    def __init__(self, name: str, message: str) -> None:
+        super().__init__(message)
+        self.name = name
+
+
 class Refusal(CallError):
     """The parameters or the result of the current call are invalid, as opposed to those of a nested call."""
 
 
 def describe_error(error: BaseException, depth: int = 0) -> dict[str, Any]:
     """Converts an exception to the protocol's error object."""
-    members = _members_of(error)
+    members = members_of(error)
     if members[0] is not error:
         return _describe_group(error, members, depth)
 
@@ -79,12 +90,12 @@ def describe_error(error: BaseException, depth: int = 0) -> dict[str, Any]:
     return described
 
 
-def _members_of(error: BaseException) -> list[BaseException]:
+def members_of(error: BaseException) -> list[BaseException]:
     """Returns the errors in an exception group, such as that of a `TaskGroup`. Any other error is its own member."""
     # Before Python 3.11, the class comes from a package.
     if not any(cls.__name__ == "BaseExceptionGroup" for cls in type(error).__mro__):
         return [error]
-    return [member for inner in getattr(error, "exceptions") for member in _members_of(inner)]  # noqa: B009
+    return [member for inner in getattr(error, "exceptions") for member in members_of(inner)]  # noqa: B009
 
 
 def _describe_group(group: BaseException, members: list[BaseException], depth: int) -> dict[str, Any]:

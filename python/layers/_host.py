@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
-import contextvars
 import functools
 import importlib.util
 import inspect
@@ -19,15 +18,17 @@ import time
 from collections.abc import AsyncGenerator
 from typing import Any, Callable
 
+from ._attempt import Attempt
 from ._errors import CallError, Refusal, describe_error
 from ._link import CURRENT_CALL, Call, Link, Message
 from ._methods import Method
 from ._shapes import Shape, Shapes
+from ._threads import run_in_thread
 from ._values import BadValue, printable
 from .service import STARTING_RUNTIME, BaseService, NodeConfig, Runtime, ServiceStatus, marked_methods
 
 LINK_DESCRIPTOR = 3
-#: How many methods without `async` run at once. The others wait.
+#: How many calls of methods without `async` run at once. The others wait. Tasks have threads of their own.
 THREADS_MAX = 40
 LOG_CHARACTERS_MAX = 16_384
 RECORD_ATTRIBUTES = {*vars(logging.makeLogRecord({})), "message", "asctime"}
@@ -76,6 +77,7 @@ class Host:
         self._methods: dict[str, Method] = {}
         self._running: dict[int, tuple[asyncio.Task[None], Call]] = {}
         self._streams: dict[int, tuple[AsyncGenerator[Any, None], Method, Call]] = {}
+        self._attempts: dict[int, Attempt] = {}
         self._closing: set[asyncio.Task[None]] = set()
         self._handlers = {
             "load": self._load,
@@ -104,6 +106,9 @@ class Host:
             self._link.settle(message)
         elif kind == "cancel":
             self._cancel(message["id"])
+        elif kind == "task":
+            if attempt := self._attempts.get(message["attempt"]):
+                attempt.receive(message)
         else:
             call = Call.of(message)
             task = self._loop.create_task(self._serve(message, call))
@@ -117,7 +122,7 @@ class Host:
 
         try:
             response = await self._handlers[request["type"]](request)
-            self._link.send({"type": "result", "id": call.id, **response})
+            self._respond(request, response)
         except (Exception, asyncio.CancelledError) as error:
             if call.is_cancelled and isinstance(error, asyncio.CancelledError):
                 raise
@@ -130,10 +135,21 @@ class Host:
         finally:
             call.has_ended = call.id not in self._streams
 
+    def _respond(self, request: Message, response: Message) -> None:
+        try:
+            self._link.send({"type": "result", "id": request["id"], **response})
+        except CallError as error:
+            if "task" not in request:
+                raise
+            # A task whose result is too large has still succeeded.
+            self._link.send({"type": "result", "id": request["id"], "value": {"invalid": str(error)}})
+
     def _finished(self, number: int, task: asyncio.Task[None]) -> None:
         del self._running[number]
         if task.cancelled():
             self._fail(number, CallError("P2P_RPC_CANCELLED", "The call was cancelled"))
+        elif (error := task.exception()) and not isinstance(error, (SystemExit, KeyboardInterrupt)):
+            self._fail(number, error)
 
     def _fail(self, number: int, error: BaseException) -> None:
         described = describe_error(error)
@@ -160,17 +176,14 @@ class Host:
         if inspect.iscoroutinefunction(function):
             return await function(*arguments, **named)
 
-        work = self._threads.submit(contextvars.copy_context().run, functools.partial(function, *arguments, **named))
-        done = asyncio.wrap_future(work)
-        try:
-            result = await asyncio.shield(done)
-        except asyncio.CancelledError:
-            # A thread cannot be interrupted, and counts towards `concurrency` until it returns.
-            if not work.cancel():
-                await asyncio.gather(done, return_exceptions=True)
-            raise
+        # A thread counts towards `concurrency` until it returns.
+        work = functools.partial(function, *arguments, **named)
+        done, is_cancelled = await run_in_thread(self._threads.submit, work)
+        if is_cancelled:
+            raise asyncio.CancelledError
 
         # A decorator may hide an `async` function in a plain one.
+        result = done.result()
         return await result if inspect.iscoroutine(result) else result
 
     async def _load(self, request: Message) -> Message:
@@ -223,11 +236,25 @@ class Host:
         # An attribute of the service, such as `status`, may hide a method of the same name.
         function = method.definition.__get__(self._service, self._class)
         params = method.read_params(request["params"])
+        if "task" in request:
+            work = functools.partial(function, **params)
+            return {
+                "value": await self._attempt(request, functools.partial(_drain, work) if method.is_stream else work)
+            }
         if not method.is_stream:
             return {"value": method.write_result(await self._run(function, **params))}
 
         self._streams[request["id"]] = (function(**params), method, CURRENT_CALL.get() or Call.of(request))
         return {"isStream": True}
+
+    async def _attempt(self, request: Message, method: Callable[[], Any]) -> Message:
+        number = request["task"]["number"]
+        call = self._running[request["id"]][1]
+        call.task = attempt = self._attempts[number] = Attempt(self._link, call, request["task"])
+        try:
+            return await attempt.run(method)
+        finally:
+            del self._attempts[number]
 
     async def _next(self, request: Message) -> Message:
         if request["stream"] not in self._streams:
@@ -287,6 +314,15 @@ async def _run_hook(hook: Callable[[], Any]) -> None:
     result = hook()
     if inspect.isawaitable(result):
         await result
+
+
+async def _drain(stream: Callable[[], AsyncGenerator[Any, None]]) -> None:
+    """Nobody reads the items of a stream that runs as a task, but each shows that it is making progress."""
+    call = CURRENT_CALL.get()
+    async for _ in stream():
+        if call and isinstance(call.task, Attempt):
+            call.task.extend_timeout()
+        await asyncio.sleep(0)
 
 
 async def _close(items: AsyncGenerator[Any, None]) -> None:

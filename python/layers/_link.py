@@ -1,4 +1,4 @@
-"""The connection to the node. docs/reference/python.md describes its messages."""
+"""The connection to the node. docs/internals/python.md describes its messages."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ._errors import CallError
+from ._task import NO_TASK, RunningTask
 from ._values import INTEGER_MAX
 
 Message = dict[str, Any]
@@ -45,12 +46,14 @@ class Call:
     caller: dict[str, Any] | None = None
     #: The end user on whose behalf the call is made.
     subject: dict[str, Any] | None = None
-    #: On the clock of `time.monotonic`.
+    #: On the clock of `time.monotonic`. In a task, each saved step moves it.
     deadline: float = float("inf")
     #: Whether the caller has stopped waiting. An `async` method also gets `CancelledError`.
     is_cancelled: bool = False
     #: Whether the method or handler has returned, or its stream has closed.
     has_ended: bool = False
+    #: Its steps raise unless the method is running as a task.
+    task: RunningTask = NO_TASK
 
     @classmethod
     def of(cls, request: Message) -> Call:

@@ -13,20 +13,26 @@ import time
 from collections.abc import Awaitable, Sequence
 from typing import Any, Callable, Literal, NamedTuple, TypeVar, overload
 
-from ._clients import Event, Events, Proxy, milliseconds
-from ._errors import CallError, ServiceError
+from ._clients import Event, Events, Proxy, Tasks, milliseconds
+from ._errors import CallError, ServiceError, StepError
 from ._link import CURRENT_CALL, Call, Link
 from ._metrics import Metrics
+from ._task import NO_TASK, RetryPolicy, RunningTask, TaskStep, describe_retry
 
 __all__ = [
     "BaseService",
     "Call",
     "CallError",
     "Event",
+    "RetryPolicy",
+    "RunningTask",
     "ServiceError",
     "ServiceInfo",
     "ServiceStatus",
+    "StepError",
+    "TaskStep",
     "current_call",
+    "current_task",
     "service_method",
 ]
 
@@ -101,6 +107,7 @@ class BaseService:
     """
 
     events: Events
+    tasks: Tasks
     config: Any
     secrets: dict[str, str]
     #: The only directory that is always writable. It is kept across updates.
@@ -120,6 +127,10 @@ class BaseService:
         for name in ("events", "config", "secrets", "data_directory"):
             if not hasattr(type(self), name):
                 setattr(self, name, getattr(runtime, name))
+
+        # A service may keep its asyncio tasks under this name.
+        if not hasattr(type(self), "tasks") and "tasks" not in vars(self):
+            self.tasks = Tasks(self.proxy)
 
         public = [name for name, it in marked_methods(type(self)).items() if it._service_method.get("public", True)]
         description = inspect.cleandoc(type(self).__doc__ or "")
@@ -177,10 +188,16 @@ class _Done:
 def current_call() -> Call | None:
     """Returns the caller, subject, trace ID and deadline of the call or event that is being handled.
 
-    A task that outlives its call gets neither caller nor subject, because it may be working for other users by now.
+    An asyncio task that outlives its call gets neither caller nor subject, because it may work for other users by now.
     """
     call = CURRENT_CALL.get()
     return dataclasses.replace(call, caller=None, subject=None) if call and call.has_ended else call
+
+
+def current_task() -> RunningTask:
+    """Returns the task that is running, with its steps, sleeps and waits. They raise in a direct call."""
+    call = CURRENT_CALL.get()
+    return call.task if call else NO_TASK
 
 
 @overload
@@ -203,6 +220,7 @@ def service_method(
     queue: int | None = None,
     shared_cache: bool = False,
     former_names: Sequence[str] | None = None,
+    retry: RetryPolicy | None = None,
 ) -> Callable[[Function], Function]: ...
 def service_method(
     description: Any = "",
@@ -221,6 +239,7 @@ def service_method(
     queue: int | None = None,
     shared_cache: bool = False,
     former_names: Sequence[str] | None = None,
+    retry: RetryPolicy | None = None,
 ) -> Any:
     """Makes a method callable. Its type hints become its schema, and an async generator becomes a stream.
 
@@ -252,6 +271,7 @@ def service_method(
             "rate": rate and {"perMinute": rate[0], "burst": rate[1]},
             "concurrency": concurrency,
             "queue": queue,
+            "retry": None if retry is None else describe_retry(retry),
         }
         function._service_method = {key: value for key, value in options.items() if value is not None}
         return function

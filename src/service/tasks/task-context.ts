@@ -59,6 +59,7 @@ export class TaskContext implements Task {
   /** Counts the steps that have begun or ended. */
   #moves = 0
   #isOvertaken = false
+  #isKeptAwake = false
   #isHandingOver = false
   #hasStoppedAtStep = false
   #hasEnded = false
@@ -125,6 +126,23 @@ export class TaskContext implements Task {
   /** Resolves when the task is suspended. Whoever asks must then make the method return, because the attempt waits for that. */
   suspension(): Promise<void> {
     return (this.#suspension ??= Promise.withResolvers()).promise
+  }
+
+  /** Keeps sleeps and waits from suspending the task, while a handler in another process may still begin further steps. */
+  keepAwake(isKeptAwake: boolean): void {
+    this.#isKeptAwake = isKeptAwake
+    this.#moves++
+    this.#suspendWhenIdle()
+  }
+
+  /** Called for each item of a stream in another process. */
+  extendTimeout(): void {
+    this.#needs.onProgress()
+  }
+
+  /** Ends the task for a mistake that a handler in another process has found. @returns the error to throw */
+  refuse(message: string): Error {
+    return this.#misused(misuseError(message))
   }
 
   /** Waits until the method has returned or is suspended, and until its steps are saved. @returns how it ended, unless by itself */
@@ -317,7 +335,8 @@ export class TaskContext implements Task {
   }
 
   #suspendWhenIdle(): void {
-    if (this.#busy > 0 || (this.#waits.length === 0 && !this.#hasStoppedAtStep)) return
+    const isWaiting = this.#waits.length > 0 && !this.#isKeptAwake
+    if (this.#busy > 0 || (!isWaiting && !this.#hasStoppedAtStep)) return
 
     const moves = this.#moves
     const suspend = (): void => {

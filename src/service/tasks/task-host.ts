@@ -12,7 +12,7 @@ import { checkedParams, namedParams, parsedParams, parsedResult } from '../defin
 import { type Attempt, type AttemptEnd, type AttemptHost, type Interruption, VALUE_BYTES_MAX } from './attempt.ts'
 import { TaskContext, type TaskContextNeeds } from './task-context.ts'
 import { taskErrorOf } from './task-error.ts'
-import { storedText } from './task-value.ts'
+import { storedText, UnstorableValue } from './task-value.ts'
 
 /** The errors of the task's own call that a retry cannot fix. Those of a nested call have another code by then. */
 const PERMANENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -132,7 +132,8 @@ export class TaskHost implements AttemptHost {
   /** The work is done, so a result that cannot be stored must not make it run again. */
   async #succeeded({ name, result: schema }: LocalMethod, task: string, value: unknown): Promise<AttemptEnd> {
     try {
-      const checked = schema ? parsedResult(name, await schema['~standard'].validate(value)) : value
+      const isChecked = schema && !(value instanceof UnstorableValue)
+      const checked = isChecked ? parsedResult(name, await schema['~standard'].validate(value)) : value
       return { type: 'succeeded', result: storedText('The result', checked, VALUE_BYTES_MAX) }
     } catch (error) {
       const resultError = taskErrorOf(error).message

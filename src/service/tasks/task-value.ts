@@ -2,6 +2,15 @@ import { formatBytes } from '../../base/binary/bytes.ts'
 import { messageOf } from '../../base/errors.ts'
 import { misuseError } from './task-error.ts'
 
+/** Stands for a value that a handler in another language could not convert to JSON. */
+export class UnstorableValue {
+  readonly reason: string
+
+  constructor(reason: string) {
+    this.reason = reason
+  }
+}
+
 /**
  * Serialises a value that a task stores.
  * @param what names it in the error, such as `The value of step "pay"`
@@ -9,6 +18,7 @@ import { misuseError } from './task-error.ts'
  */
 export function storedText(what: string, value: unknown, bytesMax: number): string | undefined {
   if (value === undefined) return undefined
+  if (value instanceof UnstorableValue) throw misuseError(`${what} cannot be stored as JSON: ${value.reason}`)
 
   let text: string | undefined
   try {

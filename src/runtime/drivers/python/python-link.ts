@@ -69,7 +69,7 @@ export class PythonLink {
     const { promise, resolve, reject } = Promise.withResolvers<LinkMessage>()
     this.#sent.set(id, { promise, resolve, reject, cause })
 
-    const cancel = (): void => this.#notify({ type: 'cancel', id })
+    const cancel = (): void => this.notify({ type: 'cancel', id })
     cause?.cancellation?.listen(cancel)
     try {
       return await promise
@@ -81,7 +81,7 @@ export class PythonLink {
   #streamOf(stream: number, cause: CallCause | undefined): AsyncIterableIterator<unknown> {
     this.#streamCauses.set(stream, cause)
     const close = (): IteratorReturnResult<undefined> => {
-      if (this.#streamCauses.delete(stream)) this.#notify({ type: 'cancel', id: stream })
+      if (this.#streamCauses.delete(stream)) this.notify({ type: 'cancel', id: stream })
       return { done: true, value: undefined }
     }
     cause?.cancellation?.listen(close)
@@ -125,7 +125,7 @@ export class PythonLink {
       if (isStream && controller?.signal.aborted) this.#cancel(id)
       this.#needs.channel.sendControl({ type: 'result', id, ...(isStream ? { isStream } : outcome) })
     } catch (error) {
-      if (id !== undefined) this.#notify({ type: 'error', id, error: describeForPython(error) })
+      if (id !== undefined) this.notify({ type: 'error', id, error: describeForPython(error) })
     } finally {
       this.#served.delete(id)
     }
@@ -157,7 +157,8 @@ export class PythonLink {
     this.#servedStreams.delete(id)
   }
 
-  #notify(message: LinkMessage): void {
+  /** Sends a message that has no response. */
+  notify(message: LinkMessage): void {
     try {
       this.#needs.channel.sendControl(message)
     } catch {

@@ -21,6 +21,7 @@ const METHOD = z.object({
   rate: z.object({ perMinute: z.number(), burst: z.number() }).optional(),
   concurrency: z.number().optional(),
   queue: z.number().optional(),
+  retry: OBJECT.optional(),
   params: OBJECT,
   result: OBJECT.optional(),
   item: OBJECT.optional(),
@@ -34,6 +35,40 @@ export const LOADED = z.object({ name: z.string().optional(), methods: z.array(M
 /** The result of `initialize`. */
 export const INITIALIZED = z.object({ version: z.string(), description: z.string(), metadata: OBJECT })
 
+/** `invalid` says why the value could not be converted to JSON. */
+const STEP_OUTCOME = z.object({
+  value: z.unknown().optional(),
+  invalid: z.string().optional(),
+  error: OBJECT.optional(),
+})
+
+export type StepOutcome = z.infer<typeof STEP_OUTCOME>
+
+/** The result of a `call` that is an attempt of a task. `failedStep` is the step whose error the method has not caught. */
+export const ATTEMPT_OUTCOME = STEP_OUTCOME.omit({ error: true }).extend({ failedStep: z.int().optional() })
+
+/** A `mistake` has its message as its name. */
+const REACHED_STEP = z.object({
+  number: z.int(),
+  kind: z.enum(['step', 'sleep', 'wait', 'mistake']),
+  name: z.string(),
+  ms: z.number().nullable(),
+  within: z.int().nullable(),
+})
+
+export type ReachedStep = z.infer<typeof REACHED_STEP>
+
+const OF_ATTEMPT = z.object({ type: z.literal('task'), attempt: z.int() })
+const TASK_MESSAGE = z.discriminatedUnion('action', [
+  OF_ATTEMPT.extend({ action: z.literal('reach'), steps: z.array(REACHED_STEP) }),
+  OF_ATTEMPT.extend({ action: z.literal('end'), number: z.int(), ...STEP_OUTCOME.shape }),
+  OF_ATTEMPT.extend({ action: z.literal('blocked'), numbers: z.array(z.int()) }),
+  OF_ATTEMPT.extend({ action: z.literal('item') }),
+  OF_ATTEMPT.extend({ action: z.literal('progress'), value: z.unknown() }),
+])
+
+export type TaskMessage = z.infer<typeof TASK_MESSAGE>
+
 /** What a service sends on its own initiative. */
 export const SERVICE_MESSAGE = z.discriminatedUnion('type', [
   z.object({
@@ -45,6 +80,8 @@ export const SERVICE_MESSAGE = z.discriminatedUnion('type', [
     timeoutMs: z.number().optional(),
     retries: z.int().min(0).optional(),
     delayMs: z.number().optional(),
+    taskId: z.string().optional(),
+    key: z.string().optional(),
     subject: OBJECT.optional(),
   }),
   z.object({ type: z.literal('publish'), topic: z.string(), data: z.unknown() }),
@@ -64,6 +101,7 @@ export const SERVICE_MESSAGE = z.discriminatedUnion('type', [
   }),
   z.object({ type: z.literal('health'), health: z.string(), reason: z.string().nullish() }),
   z.object({ type: z.literal('forget-results') }),
+  TASK_MESSAGE,
 ])
 
 export type ServiceMessage = z.infer<typeof SERVICE_MESSAGE>

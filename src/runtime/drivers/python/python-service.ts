@@ -1,6 +1,6 @@
 import { basename } from 'node:path'
 import { z } from 'zod'
-import { RpcError } from '../../../base/errors.ts'
+import { codeOf, RpcError } from '../../../base/errors.ts'
 import type { Logger, LogLevel } from '../../../base/logging/log.ts'
 import { METHOD_FAILED } from '../../../base/logging/log-error.ts'
 import type { Clock } from '../../../base/time.ts'
@@ -23,7 +23,10 @@ import { defineConfig } from '../../../service/sdk/define-config.ts'
 import type { MethodCall } from '../../../service/sdk/method.ts'
 import type { ServiceEvent } from '../../../service/sdk/service-events.ts'
 import type { ServiceRuntime } from '../../../service/sdk/service-runtime.ts'
+import { PROGRESS_BYTES_MAX } from '../../../service/tasks/attempt.ts'
+import { TaskContext } from '../../../service/tasks/task-context.ts'
 import { USAGE } from '../parse-report.ts'
+import { PythonAttempt } from './python-attempt.ts'
 import { errorFromPython } from './python-error.ts'
 import { type LinkMessage, PythonLink, type PythonLinkNeeds } from './python-link.ts'
 import { INITIALIZED, LOADED, type PythonMethod, SERVICE_MESSAGE, type ServiceMessage } from './python-messages.ts'
@@ -48,6 +51,8 @@ export class PythonService {
   readonly #options: PythonServiceOptions
   readonly #link: PythonLink
   readonly #subscriptions = new Map<number, () => void>()
+  readonly #attempts = new Map<number, PythonAttempt>()
+  #attemptCount = 0
   #log: Logger | undefined
   #runtime: ServiceRuntime | undefined
   #usage = USAGE.parse({})
@@ -160,7 +165,12 @@ export class PythonService {
     const timeoutMs = Math.round(deadlineMs - this.#clock.nowMs())
     const request = { type: 'call', method, params, caller, subject, traceId, timeoutMs }
 
-    return this.#link.request(request, callContext.getStore()).catch((error: unknown) => {
+    const response =
+      call.task instanceof TaskContext
+        ? this.#attempt(request, call, call.task)
+        : this.#link.request(request, callContext.getStore())
+
+    return response.catch((error: unknown) => {
       if (!(error instanceof OwnCallError)) throw error
 
       const name = `${service}/${method}`
@@ -170,8 +180,31 @@ export class PythonService {
     })
   }
 
+  async #attempt(request: LinkMessage, call: MethodCall, task: TaskContext): Promise<unknown> {
+    const number = ++this.#attemptCount
+    const cause = callContext.getStore()
+    const attempt = new PythonAttempt({
+      task,
+      notify: (message) => this.#link.notify({ type: 'task', attempt: number, ...message }),
+      timeoutMs: () => Math.round(call.deadlineMs - this.#clock.nowMs()),
+      errorOf: (described) => errorFromPython(described, this.#options.hasNetwork),
+    })
+    const described = { number, id: task.id, attempt: task.attempt, progressBytesMax: PROGRESS_BYTES_MAX }
+
+    this.#attempts.set(number, attempt)
+    try {
+      return await attempt.follow(this.#link.request({ ...request, task: described }, cause))
+    } catch (error) {
+      // Python knows only that the method was cancelled, and not that it has timed out.
+      throw (codeOf(error) === 'P2P_RPC_CANCELLED' && cause?.cancellation?.reason) || error
+    } finally {
+      this.#attempts.delete(number)
+    }
+  }
+
   #serve(message: ServiceMessage, signal: () => AbortSignal): ReturnType<PythonLinkNeeds['serve']> {
     if (message.type === 'log') return void this.#write(message)
+    if (message.type === 'task') return void this.#attempts.get(message.attempt)?.receive(message)
 
     const runtime = this.#runtime
     if (!runtime) throw new RpcError('P2P_RPC_INVALID_REQUEST', `Cannot ${message.type} before the service has started`)
@@ -213,14 +246,21 @@ export class PythonService {
 
 async function callThroughProxy(
   { proxy }: ServiceRuntime,
-  { type: _type, service, target, method, params, ...options }: Extract<ServiceMessage, { type: 'call' }>,
+  { type: _type, service, target, method, params, taskId, ...options }: Extract<ServiceMessage, { type: 'call' }>,
   signal: AbortSignal,
 ): Promise<LinkMessage | AsyncIterator<unknown>> {
-  if (options.delayMs !== undefined && target !== 'later') {
-    throw new RpcError('P2P_RPC_INVALID_REQUEST', `delay applies only to tasks. Call proxy.${service}.later.${method}`)
+  const isTask = target === 'later'
+  const { timeoutMs: timeout, retries, delayMs: delay, key } = options
+  const misplaced = Object.entries(isTask ? { timeout, retries } : { delay, id: taskId, key })
+  const [name] = misplaced.find(([, value]) => value !== undefined) ?? []
+  if (name !== undefined) {
+    const message = isTask
+      ? `${name} does not apply to tasks. Set timeout and retry in the @service_method of ${method}`
+      : `${name} applies only to tasks. Call proxy.${service}.later.${method}`
+    throw new RpcError('P2P_RPC_INVALID_REQUEST', message)
   }
 
   const methods = target === undefined ? proxy[service] : proxy[service][target]
-  const value: unknown = await methods[method](params, { ...options, signal })
+  const value: unknown = await methods[method](params, { ...options, ...(isTask && { id: taskId }), signal })
   return isStream(value) ? value[Symbol.asyncIterator]() : { value }
 }

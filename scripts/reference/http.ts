@@ -13,6 +13,7 @@ const TOPICS = {
   'Services on a node': / \/(?:services|rpc|api\/dashboard\/control-service)/,
   'Repositories, previews and templates': / \/api\/(?:repos|previews|proposals|templates)/,
   'Bundles and images': / \/api\/(?:artifacts|images|layers|segments)/,
+  Tasks: / \/api\/tasks/,
   Databases: / \/api\/database/,
   Buckets: / \/api\/buckets/,
   'Data and backups': / \/api\/(?:data|volumes|backups|default-backups|restores|repairs|recovery)/,

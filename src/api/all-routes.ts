@@ -41,6 +41,7 @@ import { registerRepositoryRoutes } from './deployments/repository-routes.ts'
 import { registerTemplateRoutes } from './deployments/template-routes.ts'
 import { registerSecretRoutes } from './deployments/secret-routes.ts'
 import { registerServiceRoutes } from './services/service-routes.ts'
+import { registerTaskRoutes } from './tasks/task-routes.ts'
 import { registerTimelineRoutes } from './timeline/timeline-routes.ts'
 import { registerTrustRoutes } from './certificates/trust-routes.ts'
 import { registerUserRoutes } from './users/user-routes.ts'
@@ -59,6 +60,7 @@ export function registerRoutes(app: App, needs: RouteNeeds, openApi: OpenApiSour
   registerMetricsRoute(app, needs)
   registerLogRoutes(app, needs)
   registerTraceRoutes(app, needs)
+  registerTaskRoutes(app, needs)
   registerTimelineRoutes(app, needs)
   registerAlertRoutes(app, needs)
   registerDocsRoutes(app, needs, openApi)

@@ -31,6 +31,7 @@ import type { PortConnector } from '../gateway/index.ts'
 import type { DataKeeping, Drains, Operations, ServiceRoutes } from '../deploy/contract/operation.ts'
 import type { Repositories } from '../pushes/contract/repository.ts'
 import type { Updates } from '../updates/contract/updates.ts'
+import type { TaskAdmin } from '../tasks/contract/task-admin.ts'
 import type { Templates } from '../templates/contract/templates.ts'
 import type { Repairs, Restores } from '../backups/contract/restore-operations.ts'
 import type { Proposals } from '../pushes/contract/proposal.ts'
@@ -157,6 +158,7 @@ export interface HttpApiNeeds {
   proposals?: Proposals
   operations?: Operations & Drains & ServiceRoutes & Restores & Repairs & DataKeeping & VolumeImporting
   repositories?: Repositories
+  taskAdmin?: TaskAdmin
   templates?: Templates
   updates?: Updates
   artifacts?: ArtifactUploads

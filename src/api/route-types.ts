@@ -54,6 +54,7 @@ import type * as stored from '../pushes/contract/stored-file.ts'
 import type { PROPOSALS } from '../pushes/contract/proposal.ts'
 import type * as repos from '../pushes/contract/repository.ts'
 import type * as updates from '../updates/contract/updates.ts'
+import type * as tasks from '../tasks/contract/task-schemas.ts'
 import type * as templates from '../templates/contract/templates.ts'
 import type * as zones from '../gateway/contract/zones.ts'
 import type * as hostsIn from './hosts/requests.ts'
@@ -164,6 +165,16 @@ export interface RouteSchemas {
   'GET /api/logs/events': { query: typeof FOLLOW_LOGS_QUERY }
   'GET /api/logs/sources': { query: typeof LOG_OWNER; response: typeof LOG_SOURCES }
   'DELETE /api/logs': { query: typeof LOG_OWNER; response: typeof LOGS_CLEARED }
+  'GET /api/tasks': { query: typeof tasks.TASKS_QUERY; response: typeof tasks.TASK_PAGE }
+  'GET /api/tasks/{task}': { response: typeof tasks.TASK_DETAILS }
+  'POST /api/tasks/{task}/signal': { body: typeof tasks.SIGNAL_REQUEST; response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/{task}/retry': { response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/{task}/cancel': { response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/{task}/drop': { response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/retry': { body: typeof tasks.TASK_SELECTION; response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/cancel': { body: typeof tasks.TASK_SELECTION; response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/drop': { body: typeof tasks.TASK_SELECTION; response: typeof tasks.CHANGED_TASKS }
+
   'GET /api/traces': { query: typeof traces.TRACES_QUERY; response: typeof traces.KEPT_TRACES }
   'GET /api/traces/{id}': { response: typeof traces.TRACE }
   'GET /api/flows': { query: typeof traces.FLOWS_QUERY; response: typeof traces.FLOWS }

@@ -135,4 +135,3 @@ export type ApiClusterFacts = z.infer<typeof dashboard.CLUSTER_FACTS>
 export type { Problem as AttentionItem } from '../telemetry/contract/problem.ts'
 /** A node as sent to the dashboard. For a node that is alive, `last_seen` is omitted because it would change with every message. */
 export type ApiLiveNode = Omit<ApiClusterNode, 'last_seen'> & Partial<Pick<ApiClusterNode, 'last_seen'>>
-export type { TaskList } from '../tasks/contract/task-list.ts'

@@ -428,7 +428,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     {
       name: 'tasks',
       usage: '[options]',
-      summary: 'List, retry and drop queued and dead-lettered tasks',
+      summary: 'Find, inspect, retry, signal and cancel tasks',
       load: () => import('./commands/services/tasks.ts'),
     },
   ],

@@ -59,7 +59,7 @@ function debuggable({ manifest, permissions }: ServiceSpec, inspectPort: number)
 export function observedSecrets(secrets: Secrets, development: Development): Secrets {
   return {
     list: (names) => secrets.list(names),
-    mask: (service, text) => secrets.mask(service, text),
+    maskOf: (services) => secrets.maskOf(services),
     async set(...secret) {
       const facts = await secrets.set(...secret)
       development.onSecret()

@@ -1,5 +1,5 @@
+export { ClusterTaskAdmin } from './admin/cluster-admin.ts'
 export { ClusterTasks, type LostTasks } from './cluster-tasks.ts'
-export type { TaskList } from './contract/task-list.ts'
 export type { TaskDisk } from './node-queues.ts'
 export { NodeTasks, type TaskReport } from './node-tasks.ts'
 export { findTasks } from './queue/task-search.ts'

@@ -1,5 +1,6 @@
 import type { NodeId } from '../base/cluster/identity.ts'
 import { method, requireService } from '../service/index.ts'
+import { ADMIN_REQUEST, serveAdmin } from './admin/node-admin.ts'
 import { ERASE_TASKS, MOVE_TASKS } from './contract/task-transfer.ts'
 import type { NodeTasks } from './node-tasks.ts'
 import { TAKE_TASKS } from './older-nodes.ts'
@@ -13,10 +14,10 @@ const BETWEEN_NODES = { public: true, callers: [], timeoutMs: BULK_MS_MAX } as c
 
 /** Defines the methods for tasks of the built-in `system` service. */
 export function taskMethods(tasks: NodeTasks, nodeId: NodeId) {
-  return { ...serviceMethods(tasks), ...userMethods(tasks.queues, nodeId), ...nodeMethods(tasks) }
+  return { ...serviceMethods(tasks), ...userMethods(tasks.queues, nodeId), ...nodeMethods(tasks, nodeId) }
 }
 
-function nodeMethods(tasks: NodeTasks) {
+function nodeMethods(tasks: NodeTasks, nodeId: NodeId) {
   return {
     ask_task_store: method({
       ...BETWEEN_NODES,
@@ -47,6 +48,15 @@ function nodeMethods(tasks: NodeTasks) {
       handler(report, { caller }) {
         requireService(caller, 'system/report_tasks', 'system')
         return tasks.takeReport(caller.nodeId, report)
+      },
+    }),
+    manage_tasks: method({
+      ...BETWEEN_NODES,
+      description: "Lists, reads or changes this node's tasks for a user. Used by the leader",
+      params: ADMIN_REQUEST,
+      handler(request, { caller }) {
+        requireService(caller, 'system/manage_tasks', 'system', 'coordinator')
+        return serveAdmin(tasks.queues, nodeId, request)
       },
     }),
     move_tasks: method({

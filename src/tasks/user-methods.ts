@@ -1,18 +1,19 @@
 import { z } from 'zod'
 import type { NodeId } from '../base/cluster/identity.ts'
+import { RpcError } from '../base/errors.ts'
 import { method, type TaskState } from '../service/index.ts'
+import type { TaskChange } from './contract/task-admin.ts'
 import { LISTED_STATES, TASK_LIST, TASK_STATES } from './contract/task-list.ts'
+import { statesIn, TASK_CURSOR } from './contract/task-schemas.ts'
 import type { NodeQueues } from './node-queues.ts'
-import type { TaskChange } from './queue/change-task.ts'
 import { changeTasks } from './queue/task-search.ts'
-import { CURSOR, listTasks } from './task-listing.ts'
+import { listTasks } from './task-listing.ts'
 import { USER_TEXT } from './task-schemas.ts'
 
 /** Maximum number of tasks per response. */
 const LISTED_MAX = 1_000
 /** Long enough for a million tasks. */
 export const BULK_MS_MAX = 60 * 60_000
-const UNFINISHED: readonly TaskState[] = ['waiting', 'running', 'sleeping', 'dead']
 
 const FILTER = {
   state: z.enum(LISTED_STATES).optional().describe('State of the tasks to select; `aside` means dead-lettered'),
@@ -55,11 +56,18 @@ export function userMethods(queues: NodeQueues, nodeId: NodeId) {
       params: z.strictObject({
         ...FILTER,
         limit: z.int().min(1).max(LISTED_MAX).default(LISTED_MAX),
-        cursor: z.string().regex(CURSOR).optional().describe('`next_cursor` of the previous page'),
+        cursor: z.string().regex(TASK_CURSOR).optional().describe('`next_cursor` of the previous page'),
       }),
       result: TASK_LIST,
-      handler: ({ limit, cursor, state, ...filter }) =>
-        listTasks(queues, { filter: { ...filter, states: statesFor(state, UNFINISHED) }, limit, cursor }),
+      handler({ limit, cursor, state, ...rest }, { caller }) {
+        // Services and workers may call this too. Members cannot, so a user who gets here views the whole cluster.
+        const readsLogs = caller.kind === 'person'
+        if (!readsLogs && rest.tenant !== undefined)
+          throw new RpcError('P2P_RPC_ACCESS_DENIED', 'Only users can list tasks by tenant')
+
+        const filter = { ...rest, states: statesFor(state, statesIn('unfinished')) }
+        return listTasks(queues, { filter, limit, cursor, readsLogs })
+      },
     }),
     retry_tasks: method({
       ...changing,

@@ -135,7 +135,7 @@ export async function streamCommand(
 export function recordedCommand(words: readonly string[], service: string, secrets: RouteNeeds['secrets']): string {
   if (!secrets && words.length > 1) return `${redactCommand(words.slice(0, 1))} (only the leader records arguments)`
   const line = cutText(words.join('\0'), SEARCHED_LENGTH_MAX)
-  return redactCommand((secrets?.mask(service, line) ?? line).split('\0'))
+  return redactCommand((secrets?.maskOf([service]).text(line) ?? line).split('\0'))
 }
 
 /** Reports a failure to start the command as command output, because the response has already begun. */

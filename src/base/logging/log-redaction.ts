@@ -53,6 +53,20 @@ export function redactFields(fields: LogFields): Record<string, unknown> {
     : { value: safe }
 }
 
+/** Redacts plain JSON like the fields of a log line, but shortens nothing. The caller limits its depth. */
+export function redactJson(value: unknown): unknown {
+  if (typeof value === 'string') return redactSecrets(value)
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(redactJson)
+
+  return Object.fromEntries(
+    Object.entries(value).map(([name, part]) => [
+      redactSecrets(name),
+      isSecret(name, part) ? REDACTED : redactJson(part),
+    ]),
+  )
+}
+
 function isSecret(name: string, value: unknown): boolean {
   const isRevealing = typeof value === 'string' || (typeof value === 'object' && value !== null)
   return isRevealing && SECRET_NAME.test(name) && !HARMLESS_NAME.test(name)

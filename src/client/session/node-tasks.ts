@@ -1,51 +1,27 @@
-import type { ApiClusterNode } from '../../api/types.ts'
+/* Counts the tasks on one node, for the commands that take a node out of the cluster. */
 import { messageOf } from '../../base/errors.ts'
-import type { TaskList } from '../../node/index.ts'
+import type { TaskList } from '../../tasks/contract/task-list.ts'
 import { plain } from '../terminal/style.ts'
 import { callMethod } from './call-method.ts'
 import type { Session } from './connect.ts'
 
 const RESPONSE_MS_MAX = 10_000
-const PAGE_MAX = 1_000
 
-export interface TaskQuery {
-  state?: TaskList['tasks'][number]['state'] | undefined
-  /** `service` or `service/method`. */
-  method?: string | undefined
-  cursor?: string | undefined
-  limit: number
-  timeoutMs?: number
-}
-
-/** The tasks of one node, or the reason why they could not be listed. */
+/** The tasks of one node, or the reason why they could not be counted. */
 export type NodeTaskList = { node: string } & (TaskList | { unknown: string })
 
-/** Returns why a node cannot be queried, or undefined if it can. */
-export function absenceOf(status: ApiClusterNode['status']): string | undefined {
-  return status === 'dead' ? 'node is dead' : status === 'left' ? 'node has left the cluster' : undefined
-}
-
-/** Reads up to `limit` tasks of a node, page by page. Never rejects. */
-export async function readTasks(session: Session, node: string, query: TaskQuery): Promise<NodeTaskList> {
-  const { state, method, limit, timeoutMs = RESPONSE_MS_MAX } = query
-  const ask = async (params: object): Promise<TaskList> =>
-    (await callMethod(session, { method: 'system/list_tasks', params, node, timeoutMs })) as TaskList
-  const tasks: TaskList['tasks'] = []
-  let { cursor } = query
+/** Asks the node itself, so it works in any release. Never rejects. */
+export async function countTasks(session: Session, node: string, timeoutMs = RESPONSE_MS_MAX): Promise<NodeTaskList> {
   try {
-    for (;;) {
-      const page = await ask({ state, method, cursor, limit: Math.min(PAGE_MAX, limit - tasks.length) })
-      tasks.push(...page.tasks)
-      cursor = page.next_cursor
-      if (cursor === undefined || tasks.length >= limit) return { node, ...page, tasks }
-    }
+    const list = await callMethod(session, { method: 'system/list_tasks', params: { limit: 1 }, node, timeoutMs })
+    return { node, ...(list as TaskList) }
   } catch (error) {
     return { node, unknown: messageOf(error) }
   }
 }
 
 /** Formats task counts, such as `3 waiting and 1 dead-lettered tasks`. */
-export function countsText({ waiting, aside }: Pick<TaskList, 'waiting' | 'aside'>): string {
+function countsText({ waiting, aside }: Pick<TaskList, 'waiting' | 'aside'>): string {
   const parts = [...(waiting > 0 ? [`${waiting} waiting`] : []), ...(aside > 0 ? [`${aside} dead-lettered`] : [])]
   return `${parts.join(' and ') || 'no'} ${waiting + aside === 1 ? 'task' : 'tasks'}`
 }

@@ -13,6 +13,13 @@ export interface SecretValue {
 export const SECRET_MODES = ['rollout', 'store', 'compare'] as const
 export type SecretMode = (typeof SECRET_MODES)[number]
 
+/** The part of `SecretMask` that hides values. The dashboard imports this file, so it cannot name that class. */
+export interface ValueMask {
+  text(text: string): string
+  /** Masks the names and values of plain JSON. */
+  fields<Fields extends Record<string, unknown>>(fields: Fields): Fields
+}
+
 /** Secrets for services; coordinators only. Users can set a value but never read it. */
 export interface Secrets {
   /** Lists the secrets by name. */
@@ -26,8 +33,8 @@ export interface Secrets {
   set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts>
   /** Like `set`, but stores all of the values or none, and rolls them out together. */
   setAll(values: readonly SecretValue[], by: string): Promise<SecretFacts[]>
-  /** Masks the stored values, current and earlier, of the secrets that a service uses. */
-  mask(service: string, text: string): string
+  /** Returns a mask for the stored values, current and earlier, of the secrets that these services use. */
+  maskOf(services: readonly string[]): ValueMask
   /** Deletes a secret. @throws {DeployError} P2P_DEPLOY_SECRET_UNKNOWN; P2P_DEPLOY_REFUSED if a deployment references it */
   delete(name: string, by: string): Promise<void>
 }

@@ -100,10 +100,10 @@ export class ManagedSecrets implements Secrets {
     return warnings.length > 0 ? { warnings } : {}
   }
 
-  mask(service: string, text: string): string {
-    const deployment = this.#needs.state.deployment(service)
-    const used = deployment ? secretNamesOf(deployment) : []
-    return new SecretMask(used.flatMap((name) => this.#needs.store.values(name))).text(text)
+  maskOf(services: readonly string[]): SecretMask {
+    const { state, store } = this.#needs
+    const used = services.flatMap((service) => state.deployment(service) ?? []).flatMap((each) => secretNamesOf(each))
+    return new SecretMask(used.flatMap((name) => store.values(name)))
   }
 
   delete(name: string, by: string): Promise<void> {

@@ -7,7 +7,7 @@ import type { ArtifactDigest } from '../../bundles/contract/artifact.ts'
 import { createDeployCoordinator } from '../coordinator/deploy-coordinator.ts'
 import { systemClock as clock, systemRandom as random } from '../../platform/index.ts'
 import { projectDeployers } from '../../access/accounts/project-deployers.ts'
-import { ClusterTasks } from '../../tasks/index.ts'
+import { ClusterTaskAdmin, ClusterTasks } from '../../tasks/index.ts'
 import type { ControlPlaneNeeds } from '../control/coordinator-parts.ts'
 import type { NodeOptions } from '../options.ts'
 
@@ -107,6 +107,19 @@ export function createOrchestration(
       isProjectImplicit: development?.hasProjectFile === false,
     },
   )
+  const unplacedDatabases = (): string[] => {
+    const { projects, scopes } = coordinator
+    const owners = [undefined, ...projects.list().map(({ name }) => name)]
+    const databases = owners.flatMap((project) => scopes.taskOwnerOf(project).taskDatabases ?? [])
+    const unplaced = databases.filter(
+      ({ service, nodeId }) => nodeId === undefined && scopes.places.holdsTasks(service),
+    )
+    return [...new Set(unplaced.map(({ service }) => service))]
+  }
+  const taskAdmin = new ClusterTaskAdmin(
+    { clock, random, calls: services, membership: node.gossip, unplacedDatabases },
+    identity,
+  )
   return {
     ...coordinator,
     /** Built-in services. They load the stored state when they start. */
@@ -134,6 +147,7 @@ export function createOrchestration(
       bucketFormOf: coordinator.bucketFormOf,
       databases: coordinator.databases,
       serviceBackups: coordinator.serviceBackups,
+      taskAdmin,
       artifacts: repository,
       recovery: coordinator.recovery,
     },

@@ -1,11 +1,12 @@
 import { z } from 'zod'
 
 export const TASK_STATES = ['waiting', 'running', 'sleeping', 'succeeded', 'dead', 'cancelled'] as const
+export type TaskStateName = (typeof TASK_STATES)[number]
 
 /** The same, as `system/list_tasks` names them. `aside` is its name for `dead`. */
 export const LISTED_STATES = ['waiting', 'running', 'sleeping', 'succeeded', 'aside', 'cancelled'] as const
 
-const STATE_COUNTS = z.record(z.enum(TASK_STATES), z.int())
+export const STATE_COUNTS = z.record(z.enum(TASK_STATES), z.int())
 export type TaskStates = z.infer<typeof STATE_COUNTS>
 
 export const TASK_LIST = z.object({
@@ -36,8 +37,7 @@ export const TASK_LIST = z.object({
       added_at_ms: z.number(),
       next_at_ms: z.number().describe('When it is due or, once it has finished, when that was'),
       reason: z.string().describe('Why it has failed last, is waiting or was cancelled'),
-      tenant: z.string().optional(),
-      progress: z.unknown().optional(),
+      tenant: z.string().optional().describe('Only users get it'),
     }),
   ),
 })

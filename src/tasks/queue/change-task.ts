@@ -23,7 +23,6 @@ export interface TaskSignal {
 }
 
 export const CHANGES = { retry, cancel, drop } as const
-export type TaskChange = keyof typeof CHANGES
 
 /** Runs it now, with all its attempts again. Its saved steps stay, and a sleep that is not over goes on. */
 function retry({ records, attempts, nowMs }: ChangeNeeds, task: Task): boolean {

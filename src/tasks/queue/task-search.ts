@@ -1,27 +1,16 @@
 /* Finds a queue's tasks for users, and describes them. */
 import { serviceOf, type TaskState } from '../../service/index.ts'
+import type { TaskChange, TaskFilter } from '../contract/task-admin.ts'
 import type { TaskStates } from '../contract/task-list.ts'
 import { selectTasks } from '../store/task-rows.ts'
 import type { SqlValue } from '../store/task-store.ts'
 import { digestOf, STORED_STATES, type StoredState, type Task, tenantColumn } from '../task.ts'
-import { CHANGES, type TaskChange } from './change-task.ts'
+import { CHANGES } from './change-task.ts'
 import { noTasks, type StateCounts, type TaskGroup, totalOf } from './task-counts.ts'
 import type { TaskQueue } from './task-queue.ts'
 
 const CHANGE_BATCH = 250
 const WAITING: readonly StoredState[] = ['scheduled', 'retrying', 'blocked', 'ready']
-
-/** Selects tasks. An absent field matches every task. */
-export interface TaskFilter {
-  /** A task's ID, or the option `id` with which it was queued. */
-  task?: string | undefined
-  states: readonly TaskState[]
-  /** `service/method`, or `service` for all of its methods. */
-  method?: string | undefined
-  tenant?: string | undefined
-  /** Only the tasks that one of these services has queued, or that are for one of them. */
-  services?: readonly string[] | undefined
-}
 
 /** A position in a list, which has the dead tasks first, and then the newest first. */
 export interface ListPosition {
@@ -150,7 +139,7 @@ function selectPage(queue: TaskQueue, filter: TaskFilter, limit: number, beforeS
 
 /** Returns the SQL for a filter apart from its states, and appends its parameters to `values`. */
 function conditionOf({ store, counts }: TaskQueue, filter: TaskFilter, values: SqlValue[]): string {
-  const { task, method, tenant, services } = filter
+  const { task, method, tenant, services, targets } = filter
   const parameter = (value: SqlValue): string => `$${values.push(value)}`
   const methods = [...new Set(counts.groups().map((group) => group.method))]
   const isOneOf = (column: string, names: readonly string[]): string => `${column} ${store.isIn(parameter(names))}`
@@ -166,10 +155,9 @@ function conditionOf({ store, counts }: TaskQueue, filter: TaskFilter, values: S
         methods.filter((name) => isOfMethod(method, name)),
       ),
     )
-  if (services) {
-    const own = methods.filter((name) => services.includes(serviceOf(name)))
-    parts.push(`(${isOneOf('origin', services)} OR ${isOneOf('method', own)})`)
-  }
+  const methodsOf = (names: readonly string[]): string[] => methods.filter((name) => names.includes(serviceOf(name)))
+  if (services) parts.push(`(${isOneOf('origin', services)} OR ${isOneOf('method', methodsOf(services))})`)
+  if (targets) parts.push(isOneOf('method', methodsOf(targets)))
   return parts.join(' AND ')
 }
 
@@ -180,9 +168,14 @@ function matches(filter: TaskFilter, task: Task): boolean {
   )
 }
 
-function isInGroup({ method, services }: TaskFilter, group: Pick<TaskGroup, 'method' | 'origin'>): boolean {
-  const isOfServices = !services || services.includes(group.origin) || services.includes(serviceOf(group.method))
-  return isOfServices && (method === undefined || isOfMethod(method, group.method))
+export function isInGroup(
+  { method, services, targets }: Pick<TaskFilter, 'method' | 'services' | 'targets'>,
+  group: Pick<TaskGroup, 'method' | 'origin'>,
+): boolean {
+  const target = serviceOf(group.method)
+  const isOfServices = !services || services.includes(group.origin) || services.includes(target)
+  const isOfTargets = !targets || targets.includes(target)
+  return isOfServices && isOfTargets && (method === undefined || isOfMethod(method, group.method))
 }
 
 function isOfMethod(filter: string, method: string): boolean {

@@ -90,7 +90,7 @@ export const FOR_AGENTS = [
   'GET /services',
   'GET /services/{name}',
   ...[
-    ...'logs logs/events logs/sources traces traces/{id} flows events events/follow why/{kind}/{name} alerts default-backups database-versions data-safety proposals outdated'.split(
+    ...'logs logs/events logs/sources traces traces/{id} tasks tasks/{task} flows events events/follow why/{kind}/{name} alerts default-backups database-versions data-safety proposals outdated'.split(
       ' ',
     ),
     ...['history', 'rollout', 'rollout/events'].map((path) => `deployments/{service}/${path}`),
@@ -205,6 +205,8 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'logs/sources',
         'traces',
         'traces/{id}',
+        'tasks',
+        'tasks/{task}',
         'flows',
         'events',
         'events/follow',
@@ -478,7 +480,16 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ["preview a change of a project's host", OPERATORS, ['GET /api/projects/{project}/host-comparison']],
   ['list secrets', OPERATORS, ['GET /api/secrets']],
   ['set a secret that a service uses', OPERATORS, ['PUT /api/secrets', 'PUT /api/secrets/{name}']],
-  ['retry or drop tasks', OPERATORS, ['system/retry_tasks', 'system/drop_tasks']],
+  [
+    'retry, cancel, signal or drop tasks',
+    OPERATORS,
+    [
+      'system/retry_tasks',
+      'system/drop_tasks',
+      'POST /api/tasks/{task}/signal',
+      ...['retry', 'cancel', 'drop'].flatMap((verb) => [`POST /api/tasks/${verb}`, `POST /api/tasks/{task}/${verb}`]),
+    ],
+  ],
   ["release a disk's reserve", OPERATORS, ['system/free_space']],
   ['control metrics reporting', OPERATORS, ['metrics_reporter/control_reporter', 'metrics_reporter/set_interval']],
   [
@@ -595,6 +606,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['log_collector/get_spans', { trace_id: 'a'.repeat(32) }],
       ['log_collector/get_flows', {}],
       ['system/take_tasks', { tasks: [] }],
+      ['system/manage_tasks', { action: 'find', task: 'x' }],
       ['system/move_tasks', { to: { nodeId: 'worker-1' } }],
       ['system/erase_tasks', { services: ['none'] }],
       ['artifacts/describe', { digest: DIGEST }],

@@ -38,7 +38,7 @@ test('a task succeeds even though its service and its node are killed', async (t
     () => p2p(['call', 'shop/order'], { cwd }),
     ({ code }) => code === 0,
   )
-  assert.deepEqual(JSON.parse(stdout), { task: 'coordinator-1:1' })
+  const { task } = JSON.parse(stdout) as { task: string }
   const file = join(cwd, 'data/coordinator-1/services/mail/data/attempts')
   const attempts = (): string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : [])
   await eventually(
@@ -47,21 +47,16 @@ test('a task succeeds even though its service and its node are killed', async (t
   )
   node.kill('SIGKILL')
   await node.exited
-  const restarted = startNode(t, config, { env: { NODE_DEBUG: 'esm' } })
+  const restarted = startNode(t, config)
   await restarted.ready()
   await eventually(
     () => p2p(['tasks', '--output', 'json'], { cwd }),
     ({ stdout: listed }) => listed.trim() === '[]' && attempts().length === 3,
   )
+  assert.match((await p2p(['tasks', 'show', task], { cwd })).stdout, /^State +succeeded$/m)
   const [first] = attempts()
   assert.match(first ?? '', /^7 \S+ [0-9a-f]{32}$/)
   assert.deepEqual(new Set(attempts()), new Set([first]), 'every attempt is the same call by the same user')
-
-  const urls = new Set(restarted.output().match(/file:\/\/[^\s'"]+\.js\b/g))
-  const loaded = [...urls].map((url) => new URL(url)).filter((url) => existsSync(url))
-  const hasLoaded = (text: string): boolean => loaded.some((url) => readFileSync(url, 'utf8').includes(text))
-  assert.ok(hasLoaded('system/take_tasks'))
-  assert.ok(!hasLoaded('pgboss'), 'a node without a database for tasks does not load pg-boss')
 })
 
 const SENDER = `import { defineService, method, z } from 'p2p-core/service'

@@ -5,12 +5,25 @@ import { stubNode, testAuthority, writeOperatorFile } from './stub-node.ts'
 
 const TASK = {
   task: 'w1:17',
-  state: 'aside',
+  state: 'dead',
   method: 'invoices/send',
   attempts: 15,
   added_at_ms: NOW_MS - 7_200_000,
   next_at_ms: NOW_MS,
   reason: 'the mail server is away',
+  node_id: 'w1',
+}
+const NONE = { waiting: 0, running: 0, sleeping: 0, succeeded: 0, dead: 0, cancelled: 0 }
+const COUNTS = { ...NONE, running: 2, succeeded: 9, dead: 1 }
+const UNKNOWN = [{ node_id: 'w3', reason: 'node is dead' }]
+const PAGE = {
+  tasks: [TASK],
+  counts: COUNTS,
+  nodes: [
+    { node_id: 'w1', counts: COUNTS },
+    { node_id: 'w2', counts: NONE },
+  ],
+  unknown: UNKNOWN,
 }
 
 /** w1 holds one task, w2 none, and w3 is dead. */
@@ -23,13 +36,8 @@ async function cluster(t: TestContext) {
   }
   const nodes = ['w1', 'w2', 'w3'].map((id) => ({ node_id: id, status: id === 'w3' ? 'dead' : 'alive', services: {} }))
   node.answers['GET /cluster/nodes'] = { body: { nodes } }
-  node.answers['POST /rpc'] = (request) => {
-    const { method } = request.body as { method: string }
-    const tasks = request.path.endsWith('w2') ? [] : [TASK]
-    const result =
-      method === 'system/list_tasks' ? { waiting: 0, aside: tasks.length, tasks } : { changed: tasks.length }
-    return { body: { jsonrpc: '2.0', id: 1, result } }
-  }
+  node.answers['POST /rpc'] = { body: { jsonrpc: '2.0', id: 1, result: { waiting: 0, aside: 1, tasks: [] } } }
+  node.answers['GET /api/tasks'] = { body: PAGE }
   writeOperatorFile(user, node.url, authority)
   /** Overrides every node's response to calls. A string is an error code. */
   const respond = (answer: (params: Record<string, unknown>) => object | string): void => {
@@ -42,71 +50,99 @@ async function cluster(t: TestContext) {
   return { user, node, respond }
 }
 
-test('p2p tasks lists stored tasks and retries one or all', async (t) => {
+test('p2p tasks lists tasks, and names what is unknown', async (t) => {
   const { user, node } = await cluster(t)
   const listed = await user.run('tasks')
   assert.equal(listed.code, 0, listed.stderr)
   assert.match(listed.output, /w1:17 +invoices\/send +dead-lettered +2 h ago +15 +- +the mail server is away/)
-  assert.deepEqual(JSON.parse((await user.run('tasks', '--output', 'json')).output), [TASK])
-  assert.match((await user.run('tasks', 'retry', 'w1:17')).stderr, /1 task retried/)
-  const last = node.requests.at(-1)
-  assert.equal(last?.path, '/rpc?node=w1')
-  assert.match(JSON.stringify(last?.body), /"params":\{"number":17\}/)
-  assert.match((await user.run('tasks', 'drop', '--all')).stderr, /1 task dropped/)
-  for (const wrong of [['retry'], ['retry', '17'], ['drop', 'w1:17', '--all']]) {
-    assert.equal((await user.run('tasks', ...wrong)).code, 2, wrong.join(' '))
-  }
-})
+  assert.equal(listed.stderr, 'Tasks on w3: unknown (node is dead)\n')
+  assert.deepEqual(JSON.parse((await user.run('tasks', '--output', 'json')).output), [{ ...TASK, state: 'aside' }])
 
-test('reports a dead or unresponsive node as unknown, never as empty', async (t) => {
-  const { user, respond } = await cluster(t)
-  const counts = JSON.parse((await user.run('tasks', '--count', '-o', 'json')).output) as unknown
-  assert.deepEqual(counts, [
-    { node_id: 'w1', waiting: 0, aside: 1, reason: '' },
-    { node_id: 'w2', waiting: 0, aside: 0, reason: '' },
-    { node_id: 'w3', waiting: null, aside: null, reason: 'node is dead' },
+  assert.deepEqual(JSON.parse((await user.run('tasks', '--count', '-o', 'json')).output), [
+    { node_id: 'w1', waiting: 2, aside: 1, reason: '', states: COUNTS },
+    { node_id: 'w2', waiting: 0, aside: 0, reason: '', states: NONE },
+    { node_id: 'w3', waiting: null, aside: null, reason: 'node is dead', states: null },
   ])
-  respond(() => 'P2P_TRANSPORT_UNREACHABLE')
-  const { stderr } = await user.run('tasks')
-  assert.match(
-    stderr,
-    /^No tasks found, but the list is incomplete\nTasks on w1: unknown .*\n.*\nTasks on w3: unknown \(node is dead\)/,
-  )
-  assert.match((await user.run('tasks', '--count')).output, /^w1 +unknown +unknown /m)
-  assert.match((await user.run('tasks', 'retry', '--all')).stderr, /Tasks on w3: unknown, not included/)
+  assert.match((await user.run('tasks', '--count')).output, /^w3 +unknown +unknown /m)
+
+  node.answers['GET /api/tasks'] = { body: { ...PAGE, tasks: [] } }
+  assert.match((await user.run('tasks')).stderr, /^No unfinished tasks found, but the list is incomplete\n/)
 })
 
-test('passes filters and cursors to the node, and explains how to continue a truncated list', async (t) => {
-  const { user, respond } = await cluster(t)
-  const asked: unknown[] = []
-  respond((params) => {
-    asked.push(params)
-    const tasks = Array.from({ length: Number(params['limit'] ?? 0) }, () => TASK)
-    return { waiting: 0, aside: 5_000, next_cursor: `aside:${asked.length}`, tasks, changed: 0 }
-  })
-  const filters = ['--node', 'w1', '--service', 'invoices', '--state']
-  const { output, stderr } = await user.run('tasks', ...filters, 'dead-lettered', '--limit', '1200', '-o', 'json')
-  assert.equal((JSON.parse(output) as unknown[]).length, 1_200)
-  assert.equal(
-    stderr,
-    'Showing 1200 of 5000 dead-lettered tasks on w1. To see the next page, add: --node w1 --cursor aside:2\n',
-  )
-  await user.run('tasks', 'drop', '--all', ...filters, 'waiting')
+test('passes filters and cursors on, and explains how to continue a truncated list', async (t) => {
+  const { user, node } = await cluster(t)
+  const asked: Record<string, string>[] = []
+  node.answers['GET /api/tasks'] = ({ path }) => {
+    const query = Object.fromEntries(new URLSearchParams(path.split('?')[1]))
+    const tasks = Array.from({ length: Number(query['limit']) }, () => TASK)
+    const counts = { ...NONE, dead: 5_000 }
+    return { body: { tasks, counts, nodes: [], unknown: [], next_cursor: `aside:${asked.push(query)}` } }
+  }
+
+  const filters = ['--node', 'w1', '--service', 'invoices', '--state', 'dead-lettered']
+  const { output, stderr } = await user.run('tasks', ...filters, '--limit', '700', '-o', 'json')
+  assert.equal((JSON.parse(output) as unknown[]).length, 700)
+  assert.equal(stderr, 'Showing 700 of 5000 tasks. To see the next page, add: --cursor aside:2\n')
+
+  await user.run('tasks', '--id', 'refund-7', '--tenant', 'acme', '--project', 'shop', '--limit', '1')
+  assert.deepEqual(asked, [
+    { state: 'dead', method: 'invoices', node: 'w1', limit: '500' },
+    { state: 'dead', method: 'invoices', node: 'w1', limit: '200', cursor: 'aside:1' },
+    { state: 'all', project: 'shop', tenant: 'acme', id: 'refund-7', limit: '1' },
+  ])
+})
+
+test('p2p tasks show prints the parameters, the timeline and the whole error', async (t) => {
+  const { user, node } = await cluster(t)
+  const error = { name: 'TypeError', message: 'no \u001b[31mcard', stack: ['at pay (main.ts:7:3)'] }
+  const times = { started_at_ms: NOW_MS - 60_000, ended_at_ms: NOW_MS - 59_750 }
+  const timeline = [
+    { kind: 'attempt', name: '1', outcome: 'failed', ...times, error },
+    { kind: 'step', name: 'reserve', outcome: 'succeeded', ...times, value: 4_900 },
+  ]
+  const details = { ...TASK, params: { order: 7 }, trace_id: 'a'.repeat(32), timeline, actions: [], notes: [] }
+  node.answers['GET /api/tasks/a1'] = { body: details }
+
+  const { output } = await user.run('tasks', 'show', 'a1')
+  assert.match(output, /^Parameters +\{"order":7\}$[^]*^Trace +p2p trace a{32}$/m)
+  assert.match(output, /^step reserve +succeeded +1 min ago +250 ms +4900$/m)
+  assert.match(output, /TypeError: no .\[31mcard\n +at pay \(main.ts:7:3\)/)
+  assert.ok(!output.includes('\u001b'))
+})
+
+test('changes one task or all that match, and rejects wrong usage before any request', async (t) => {
+  const { user, node } = await cluster(t)
+  for (const path of ['a1/retry', 'a1/cancel', 'a1/signal'])
+    node.answers[`POST /api/tasks/${path}`] = { body: { changed: 1, unknown: [] } }
+  node.answers['POST /api/tasks/drop'] = { body: { changed: 0, unknown: UNKNOWN } }
+
+  assert.equal((await user.run('tasks', 'retry', 'a1')).stderr, '1 task retried\n')
+  assert.equal((await user.run('tasks', 'cancel', 'a1')).stderr, '1 task cancelled\n')
+  assert.equal((await user.run('tasks', 'signal', 'a1', 'approval', '{"by":"ada"}')).code, 0)
+  assert.deepEqual(node.requests.at(-1)?.body, { name: 'approval', data: { by: 'ada' } })
+
+  const dropped = await user.run('tasks', 'drop', '--all')
+  assert.equal(dropped.stderr, 'Tasks on w3: unknown, not included (node is dead)\n0 tasks dropped\n')
+  assert.deepEqual(node.requests.at(-1)?.body, { state: 'dead' })
+  assert.notEqual((await user.run('tasks', 'drop', '--all', '--node', 'w3')).code, 0)
+
+  const count = node.requests.length
   for (const wrong of [
-    ['--cursor', 'aside:2'],
-    ['--node', 'w9'],
+    ['retry'],
+    ['retry', 'a/1'],
+    ['drop', 'a1', '--all'],
+    ['drop', 'a1', '--node', 'w2'],
+    ['drop', '--all', '--tenant', ''],
+    ['cancel', '--all'],
+    ['signal', 'a1', 'approval', 'yes'],
+    ['--cursor', 'next'],
     ['--method', 'send'],
     ['--count', '--limit', '5'],
-    ['drop', 'w1:17', '--node', 'w2'],
     ['--node', 'w1', 'drop', '--all'],
   ]) {
     assert.equal((await user.run('tasks', ...wrong)).code, 2, wrong.join(' '))
   }
-  assert.deepEqual(asked, [
-    { state: 'aside', method: 'invoices', limit: 1_000 },
-    { state: 'aside', method: 'invoices', limit: 200, cursor: 'aside:1' },
-    { state: 'waiting', method: 'invoices' },
-  ])
+  assert.equal(node.requests.length, count)
 })
 
 test('p2p drain reports a node as drained only if it is known to hold no tasks', async (t) => {

@@ -178,7 +178,7 @@ test('a list has every task once, across its pages', async (t) => {
   const filter = { states: ['waiting', 'running', 'dead'] as const }
   let cursor: string | undefined
   do {
-    const page = await world.until(listTasks(world.tasksOn('a').queues, { filter, limit: 3, cursor }))
+    const page = await world.until(listTasks(world.tasksOn('a').queues, { filter, limit: 3, cursor, readsLogs: true }))
     listed.push(...page.tasks)
     cursor = page.next_cursor
   } while (cursor !== undefined)

@@ -8,7 +8,7 @@ import { connect, type Session } from '../../../client/session/connect.ts'
 import { INTERRUPTED } from '../../../client/session/follow/follow-rollout.ts'
 import { followOperation } from '../../../client/session/follow/follow-operation.ts'
 import { warnOfUnusedData } from '../../../client/session/left-data.ts'
-import { diskCounts, heldTasksText, type NodeTaskList, readTasks } from '../../../client/session/node-tasks.ts'
+import { countTasks, diskCounts, heldTasksText, type NodeTaskList } from '../../../client/session/node-tasks.ts'
 import { warnOfSwitchovers } from '../../../client/session/switchover-warnings.ts'
 
 const TASK_POLL_MS = 1_000
@@ -76,7 +76,7 @@ async function waitForTasks(
 ): Promise<NodeTaskList> {
   let minCount = Number.POSITIVE_INFINITY
   for (let idlePolls = 0; ; ) {
-    const tasks = await readTasks(session, node, { limit: 1 })
+    const tasks = await countTasks(session, node)
     if ('unknown' in tasks) return tasks
 
     const { waiting, aside } = diskCounts(tasks)
@@ -98,12 +98,11 @@ function taskAdvice(tasks: NodeTaskList): string {
   }
   const { waiting, aside } = diskCounts(tasks)
   const states = [...(waiting > 0 ? [' --state waiting'] : []), ...(aside > 0 ? [''] : [])]
-  const commands = (verb: string): string =>
-    states.map((state) => `p2p tasks ${verb} --all --node ${node}${state}`).join('; ')
+  const retries = states.map((state) => `p2p tasks retry --all --node ${node}${state}`).join('; ')
   return `A task moves once it is not running, if another node is online. Keep the node running, and drain it again.
   List them:     p2p tasks --node ${node}
-  Run them now:  ${commands('retry')}
-  Delete them:   ${commands('drop')}`
+  Run them now:  ${retries}
+  Delete them:   p2p tasks drop --all --node ${node}${waiting > 0 ? ' --state unfinished' : ''}`
 }
 
 /** Describes how the drain affects incoming traffic. Undefined if the node is not a gateway. */

@@ -11,7 +11,7 @@ import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { warnOfUnusedData } from '../../../client/session/left-data.ts'
-import { heldTasksText, readTasks } from '../../../client/session/node-tasks.ts'
+import { countTasks, heldTasksText } from '../../../client/session/node-tasks.ts'
 import { checkNodes, checkNodesCommand } from './nodes-check.ts'
 import { freeSpace, freeSpaceCommand } from './nodes-free-space.ts'
 import { registerReboot } from './nodes-reboot.ts'
@@ -201,7 +201,7 @@ const TASKS_RESPONSE_MS_MAX = 3_000
 
 /** Warns about tasks stored on the node. With `--yes` the warning is skipped, so that a compromised node is disconnected without delay. */
 async function warnOfTasks(cli: CliContext, session: Session, id: string): Promise<void> {
-  const held = heldTasksText(await readTasks(session, id, { limit: 1, timeoutMs: TASKS_RESPONSE_MS_MAX }))
+  const held = heldTasksText(await countTasks(session, id, TASKS_RESPONSE_MS_MAX))
   if (held !== undefined)
     cli.stderr.write(`${held}. To move its tasks to another node, first run: p2p drain ${plain(id)}\n`)
 }

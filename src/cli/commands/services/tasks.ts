@@ -1,8 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
-import type { ApiClusterNode } from '../../../api/types.ts'
-import { CliError, messageOf, usageError } from '../../../base/errors.ts'
+import { CliError, codeOf, messageOf, usageError } from '../../../base/errors.ts'
+import { tryParseJson } from '../../../base/json/parse-json.ts'
 import { plural } from '../../../base/text/plural.ts'
-import type { TaskList } from '../../../node/index.ts'
 import type { CliContext } from '../../../client/context.ts'
 import {
   type ActionWrapper,
@@ -10,176 +9,149 @@ import {
   type FlagsOf,
   optionSet,
   subcommand,
+  withOutput,
   withReport,
 } from '../../../client/options.ts'
-import { relativeTime } from '../../../base/text/relative-time.ts'
-import { type OutputFormat, showRows } from '../../../client/terminal/show.ts'
+import { TIMEOUT_MS_MAX } from '../../../client/session/call-method.ts'
+import { connect, type Session } from '../../../client/session/connect.ts'
 import { plain } from '../../../client/terminal/style.ts'
-import { callMethod } from '../../../client/session/call-method.ts'
-import { connect, type ConnectionFlags, type Session } from '../../../client/session/connect.ts'
+import type { TaskChange } from '../../../tasks/contract/task-admin.ts'
 import {
-  absenceOf,
-  countsText,
-  type NodeTaskList,
-  readTasks,
-  type TaskQuery,
-} from '../../../client/session/node-tasks.ts'
-
-type FilterFlags = FlagsOf<typeof withFilters> & ConnectionFlags
+  STATE_CHOICES,
+  type StateChoice,
+  statesIn,
+  TASK_CURSOR,
+  TASK_PARAMS,
+  type TaskPage,
+  type TaskSelection,
+  TASKS_PER_PAGE_MAX,
+} from '../../../tasks/contract/task-schemas.ts'
+import { showCounts, showTask, showTasks, unknownText } from './tasks-output.ts'
 
 const LIMIT_DEFAULT = 1_000
-
 const LIMIT_MAX = 100_000
+const DONE: Record<TaskChange, string> = { retry: 'retried', cancel: 'cancelled', drop: 'dropped' }
 
 const withFilters = optionSet((command) =>
   command
-    .option('--node <id>', "only tasks on this node's disk, or in a database whose primary it has")
     .addOption(
-      new Option('--state <state>', 'only tasks in this state; "aside" is the JSON name of "dead-lettered"').choices([
-        'waiting',
+      new Option('--state <state>', 'only tasks in this state; "dead-lettered" and "aside" mean "dead"').choices([
+        ...STATE_CHOICES,
         'dead-lettered',
         'aside',
       ]),
     )
+    .option('--project <name>', "only tasks for this project's services, or queued by them")
     .option('--service <name>', 'only tasks for this service')
-    .addOption(new Option('--method <service/method>', 'only tasks for this method').conflicts('service')),
+    .addOption(new Option('--method <service/method>', 'only tasks for this method').conflicts('service'))
+    .option('--tenant <tenant>', 'only tasks of this tenant')
+    .option('--id <id>', 'only tasks that were queued with this "id", or have this task ID')
+    .option('--node <id>', "only tasks on this node's disk, or in a database whose primary it has"),
 )
+type FilterFlags = FlagsOf<typeof withFilters>
 
 export function register(command: Command, wrap: ActionWrapper): void {
   listTasksCommand(command).action(wrap(listTasks))
-  retryTasksCommand(command).action(wrap(retryTasks))
-  dropTasksCommand(command).action(wrap(dropTasks))
+  showTaskCommand(command).action(wrap(showOneTask))
+  retryTasksCommand(command).action(wrap(changeTasks('retry')))
+  cancelTasksCommand(command).action(wrap(changeTasks('cancel')))
+  signalTaskCommand(command).action(wrap(signalTask))
+  dropTasksCommand(command).action(wrap(changeTasks('drop')))
   command.addHelpText(
     'after',
     `
 Examples:
-  p2p tasks                     waiting and dead-lettered tasks, with the reason
-  p2p tasks --count
-  p2p tasks --state dead-lettered --service mail
-  p2p tasks retry worker-1:17
+  p2p tasks                     unfinished and dead-lettered tasks, with the reason
+  p2p tasks --state all --project shop --tenant acme
+  p2p tasks --id refund-1042    in any state
+  p2p tasks show TASK           its parameters, steps, attempts and error
+  p2p tasks signal TASK approval '{"by":"finance"}'
   p2p tasks retry --all         all dead letters, once the cause is fixed
-  p2p tasks drop --all --node worker-1 --state waiting
+  p2p tasks cancel --all --state waiting --method mail/send
 `,
   )
 }
 
 const listTasksCommand = (command: Command) =>
   withFilters(withReport(command))
-    .addOption(countOption('--limit <count>', 'maximum tasks per node, 1000 by default', 1, LIMIT_MAX))
-    .option('--cursor <cursor>', 'cursor for the next page (requires --node)')
+    .addOption(countOption('--limit <count>', 'maximum number of tasks, 1000 by default', 1, LIMIT_MAX))
+    .option('--cursor <cursor>', 'cursor for the next page')
     .addOption(new Option('--count', 'show only the number of tasks on each node').conflicts(['limit', 'cursor']))
 
 /** `p2p tasks` */
 async function listTasks(cli: CliContext, flags: FlagsOf<typeof listTasksCommand>): Promise<void> {
   const { cursor, limit = LIMIT_DEFAULT } = flags
-  if (cursor !== undefined && (flags.node === undefined || !/^(aside|waiting):\d{1,15}(:[\w-]+)?$/.test(cursor))) {
-    throw usageError('Invalid --cursor: use the --node and --cursor values printed after the previous page')
+  if (cursor !== undefined && !TASK_CURSOR.test(cursor))
+    throw usageError('Invalid --cursor: use the value printed after the previous page')
+
+  const selection = selectionOf(flags, flags.id === undefined ? 'unfinished' : 'all')
+  const page = await readPages(await connect(cli, flags), selection, cursor, flags.count ? 1 : limit)
+  const { tasks, unknown, next_cursor: next } = page
+  if (flags.count) {
+    for (const store of unknown) if (store.database !== undefined) cli.stderr.write(`${unknownText(store)}\n`)
+    return showCounts(cli, flags.output, page, selection.state)
   }
-  const filter = filterOf(flags)
-  const query = { ...filter, cursor, limit: flags.count ? 1 : limit }
+
+  const what = hasFilter(flags) || cursor !== undefined ? 'matching' : 'unfinished'
+  const empty = `No ${what} tasks${unknown.length > 0 ? ' found, but the list is incomplete' : ''}`
+  await showTasks(cli, flags.output, tasks, empty)
+
+  for (const store of unknown) cli.stderr.write(`${unknownText(store)}\n`)
+  if (next === undefined) return
+
+  const total = statesIn(selection.state).reduce((sum, state) => sum + page.counts[state], 0)
+  cli.stderr.write(`Showing ${tasks.length} of ${total} tasks. To see the next page, add: --cursor ${plain(next)}\n`)
+}
+
+async function readPages(
+  session: Session,
+  selection: TaskSelection,
+  start: string | undefined,
+  limit: number,
+): Promise<TaskPage> {
+  const tasks: TaskPage['tasks'] = []
+  const unknown = new Map<string | undefined, TaskPage['unknown'][number]>()
+  for (let cursor = start; ; ) {
+    const query = { ...selection, cursor, limit: Math.min(TASKS_PER_PAGE_MAX, limit - tasks.length) }
+    const page = await session.call('GET /api/tasks', { query }).catch(asUsageError)
+    tasks.push(...page.tasks)
+    for (const store of page.unknown) unknown.set(store.database ?? store.node_id, store)
+
+    cursor = page.next_cursor
+    if (cursor === undefined || tasks.length >= limit) return { ...page, tasks, unknown: [...unknown.values()] }
+  }
+}
+
+const showTaskCommand = (command: Command) =>
+  withOutput(subcommand(command, 'show <task>', "Show a task's parameters, steps, attempts and error"))
+
+/** `p2p tasks show TASK` */
+async function showOneTask(cli: CliContext, task: string, flags: FlagsOf<typeof showTaskCommand>): Promise<void> {
+  const params = paramsOf(task)
   const session = await connect(cli, flags)
-  const lists = await Promise.all(
-    (await selectNodes(session, flags.node)).map(async ({ node_id: node, status }): Promise<NodeTaskList> => {
-      const unknown = absenceOf(status)
-      return unknown === undefined ? readTasks(session, node, query) : { node, unknown }
-    }),
-  )
-  for (const list of lists) for (const line of 'unknown' in list ? [] : unknownDatabases(list)) cli.stderr.write(line)
-  if (flags.count) return showCounts(cli, flags.output, lists)
-  const isKnown = lists.every((list) => !('unknown' in list) && unknownDatabases(list).length === 0)
-  const isFiltered = (filter.state ?? filter.method ?? cursor) !== undefined
-  const empty = `No ${isFiltered ? 'matching ' : ''}tasks${isKnown ? '' : ' found, but the list is incomplete'}`
-  await showTasks(
-    cli,
-    flags.output,
-    lists.flatMap((list) => ('unknown' in list ? [] : list.tasks)),
-    empty,
-  )
-  for (const list of lists) cli.stderr.write(footer(list, cursor !== undefined))
+  await showTask(cli, flags.output, await session.call('GET /api/tasks/{task}', { params }).catch(asUsageError))
 }
 
-function showTasks(cli: CliContext, format: OutputFormat, tasks: TaskList['tasks'], empty: string): Promise<void> {
-  const since = (ms: number): string => relativeTime(ms, cli.wallMs())
-  return showRows(
-    cli,
-    format,
-    tasks,
-    [
-      { title: 'TASK', value: ({ task }) => task },
-      { title: 'METHOD', value: ({ method }) => method },
-      {
-        title: 'STATE',
-        value: ({ state }) => (state === 'aside' ? 'dead-lettered' : state),
-        style: ({ state }) => (state === 'aside' ? 'red' : undefined),
-      },
-      { title: 'SINCE', value: (task) => since(task.added_at_ms) },
-      { title: 'FAILED', value: ({ attempts }) => attempts },
-      { title: 'NEXT', value: (task) => (task.state === 'aside' ? undefined : since(task.next_at_ms)) },
-      { title: 'REASON', value: ({ reason }) => reason || undefined },
-    ],
-    empty,
-  )
+const signalTaskCommand = (command: Command) =>
+  subcommand(command, 'signal <task> <name> [data]', 'Send a signal to a task, with optional data as JSON')
+
+/** `p2p tasks signal TASK NAME [DATA]` */
+async function signalTask(
+  cli: CliContext,
+  task: string,
+  name: string,
+  json: string | undefined,
+  flags: FlagsOf<typeof signalTaskCommand>,
+): Promise<void> {
+  const params = paramsOf(task)
+  const data = json === undefined ? undefined : tryParseJson(json)
+  if (json !== undefined && data === undefined)
+    throw usageError(`The signal's data is not valid JSON. Write an object as '{"by":"ada"}', and a string as '"yes"'`)
+
+  const session = await connect(cli, flags)
+  await session.call('POST /api/tasks/{task}/signal', { params, body: { name, data } }).catch(asUsageError)
+  cli.stderr.write(`Signal "${plain(name)}" sent to task ${task}\n`)
 }
-
-function unknownDatabases({ databases = [] }: TaskList): string[] {
-  return databases.flatMap(({ service, unknown }) =>
-    unknown === undefined ? [] : `Tasks in ${plain(service)}: unknown (${plain(unknown)})\n`,
-  )
-}
-
-/** Returns a note on any tasks missing from a node's list, or an empty string if the list is complete. */
-function footer(list: NodeTaskList, isLaterPage: boolean): string {
-  const node = plain(list.node)
-  if ('unknown' in list) return `Tasks on ${node}: unknown (${plain(list.unknown)})\n`
-  const shown = `Showing ${list.tasks.length} of ${countsText(list)} on ${node}`
-  if (list.next_cursor !== undefined) {
-    return `${shown}. To see the next page, add: --node ${node} --cursor ${plain(list.next_cursor)}\n`
-  }
-  return !isLaterPage && list.tasks.length < list.waiting + list.aside ? `${shown}. Raise --limit to see more\n` : ''
-}
-
-/** `p2p tasks --count`: one row per node. Unknown counts are null. */
-function showCounts(cli: CliContext, format: OutputFormat, lists: NodeTaskList[]): Promise<void> {
-  const rows = lists.map((list) => {
-    if ('unknown' in list) return { node_id: list.node, waiting: null, aside: null, reason: list.unknown }
-    return { node_id: list.node, waiting: list.waiting, aside: list.aside, reason: '' }
-  })
-  return showRows(
-    cli,
-    format,
-    rows,
-    [
-      { title: 'NODE', value: (row) => row.node_id },
-      { title: 'WAITING', value: ({ waiting }) => waiting ?? 'unknown', align: 'right' },
-      { title: 'DEAD-LETTERED', value: ({ aside }) => aside ?? 'unknown', align: 'right' },
-      { title: 'REASON', value: ({ reason }) => reason || undefined },
-    ],
-    'No nodes',
-  )
-}
-
-type Filter = Pick<TaskQuery, 'state' | 'method'>
-
-/** @throws {CliError} P2P_CLI_USAGE */
-function filterOf({ state, service, method }: FilterFlags): Filter {
-  if (method !== undefined && !/^[^/]+\/[^/]+$/.test(method)) {
-    throw usageError(`Invalid --method "${method}": expected SERVICE/METHOD, such as mail/send`)
-  }
-  if (service !== undefined && !/^[^/]+$/.test(service)) {
-    throw usageError(`Invalid --service "${service}": expected a service name, such as mail`)
-  }
-  return { state: state === 'dead-lettered' ? 'aside' : state, method: method ?? service }
-}
-
-/** Returns all members, or only the named node. @throws {CliError} P2P_CLI_USAGE if the node does not exist */
-async function selectNodes(session: Session, name: string | undefined): Promise<ApiClusterNode[]> {
-  const { nodes } = await session.call('GET /cluster/nodes')
-  const selected = nodes.filter(({ node_id: id }) => name === undefined || id === name)
-  if (name === undefined || selected.length > 0) return selected
-  throw usageError(`Unknown node "${name}". List nodes with "p2p nodes"`)
-}
-
-type ChangeFlags = FlagsOf<typeof retryTasksCommand>
 
 const retryTasksCommand = (command: Command) =>
   withFilters(subcommand(command, 'retry [task]', 'Run a task now')).option(
@@ -187,14 +159,11 @@ const retryTasksCommand = (command: Command) =>
     'retry all matching tasks (dead-lettered tasks unless --state is set)',
   )
 
-/** `p2p tasks retry [TASK]` */
-function retryTasks(
-  cli: CliContext,
-  task: string | undefined,
-  flags: FlagsOf<typeof retryTasksCommand>,
-): Promise<void> {
-  return change(cli, task, flags, { method: 'system/retry_tasks', done: 'retried' })
-}
+const cancelTasksCommand = (command: Command) =>
+  withFilters(subcommand(command, 'cancel [task]', 'Stop a task, and keep its record')).option(
+    '--all',
+    'cancel all matching tasks (requires --state)',
+  )
 
 const dropTasksCommand = (command: Command) =>
   withFilters(subcommand(command, 'drop [task]', 'Delete a task')).option(
@@ -202,82 +171,59 @@ const dropTasksCommand = (command: Command) =>
     'drop all matching tasks (dead-lettered tasks unless --state is set)',
   )
 
-/** `p2p tasks drop [TASK]` */
-function dropTasks(cli: CliContext, task: string | undefined, flags: FlagsOf<typeof dropTasksCommand>): Promise<void> {
-  return change(cli, task, flags, { method: 'system/drop_tasks', done: 'dropped' })
+/** `p2p tasks retry|cancel|drop [TASK]` */
+function changeTasks(change: TaskChange) {
+  return async (cli: CliContext, task: string | undefined, flags: FlagsOf<typeof retryTasksCommand>): Promise<void> => {
+    if ((task === undefined) !== (flags.all === true))
+      throw usageError(`Specify either a task ID from "p2p tasks", or --all to ${change} all matching tasks`)
+    if (task !== undefined && hasFilter(flags))
+      throw usageError('Filters such as --state and --node require --all, and cannot be used with a task ID')
+    if (change === 'cancel' && flags.all && flags.state === undefined)
+      throw usageError('--all requires --state: waiting, running, sleeping, or unfinished for all three')
+
+    const params = task === undefined ? undefined : paramsOf(task)
+    const body = selectionOf(flags, 'dead')
+    const session = await connect(cli, flags)
+    const request = params
+      ? session.call(`POST /api/tasks/{task}/${change}`, { params })
+      : session.call(`POST /api/tasks/${change}`, { body, timeoutMs: TIMEOUT_MS_MAX })
+    const { changed, unknown } = await request.catch(asUsageError)
+
+    const texts = unknown.map((store) => unknownText(store, ', not included'))
+    const isNodeUnknown = flags.node !== undefined && changed === 0 && unknown.some(({ database }) => !database)
+    if (isNodeUnknown) throw new CliError('P2P_CLI_UNREACHABLE', texts.join('\n'))
+    cli.stderr.write([...texts, `${plural(changed, 'task')} ${DONE[change]}\n`].join('\n'))
+  }
 }
 
-async function change(
-  cli: CliContext,
-  task: string | undefined,
-  flags: ChangeFlags,
-  { method, done }: { method: string; done: string },
-): Promise<void> {
-  if ((task === undefined) !== (flags.all === true)) {
-    throw usageError('Specify either a task ID from "p2p tasks", or --all for all dead-lettered tasks')
-  }
-  const [, store, number] = /^(.+):(\d+)$/.exec(task ?? '') ?? []
-  if (task !== undefined && store === undefined) {
-    throw usageError(`Invalid task ID "${task}": expected NODE:NUMBER or DATABASE:NUMBER, such as worker-1:17`)
-  }
-  const filter = filterOf(flags)
-  if (task !== undefined && (filter.state ?? filter.method ?? flags.node) !== undefined) {
-    throw usageError('--node, --state, --service and --method require --all and cannot be used with a task ID')
-  }
-  const session = await connect(cli, flags)
-  const ask = async (node: string, params: object): Promise<number> => {
-    const result = (await callMethod(session, { method, params, node })) as { changed: number; unknown?: string[] }
-    const texts = (result.unknown ?? []).map(
-      (service) => `Tasks in ${plain(service)}: unknown, not included. See: p2p why ${plain(service)}`,
-    )
-    if (task !== undefined && texts.length > 0) throw new CliError('P2P_CLI_UNREACHABLE', texts.join('\n'))
-    for (const text of texts) cli.stderr.write(`${text}\n`)
-    return result.changed
-  }
-
-  const holder = store === undefined ? undefined : await holderOf(session, store)
-  const changed = holder
-    ? await ask(holder.node, { number: Number(number), database: holder.database })
-    : await changeAll(cli, await selectNodes(session, flags.node), (target) => ask(target, filter))
-  if (changed === 0 && task !== undefined) {
-    throw usageError(`Task ${task} not found. It may have completed or been dropped`)
-  }
-  cli.stderr.write(`${plural(changed, 'task')} ${done}\n`)
+function hasFilter({ state, project, service, method, tenant, id, node }: FilterFlags): boolean {
+  return (state ?? project ?? service ?? method ?? tenant ?? id ?? node) !== undefined
 }
 
-/** Finds the node that has a task. @param store the part of its ID before the colon */
-async function holderOf(session: Session, store: string): Promise<{ node: string; database?: string }> {
-  const nodes = await selectNodes(session, undefined)
-  if (nodes.some(({ node_id: id }) => id === store)) return { node: store }
+/** @throws {CliError} P2P_CLI_USAGE */
+function selectionOf(flags: FilterFlags, defaultState: StateChoice): TaskSelection {
+  const { state = defaultState, project, service, method, tenant, id, node } = flags
+  if (method !== undefined && !/^[^/]+\/[^/]+$/.test(method))
+    throw usageError(`Invalid --method "${method}": expected SERVICE/METHOD, such as mail/send`)
+  if (service !== undefined && !/^[^/]+$/.test(service))
+    throw usageError(`Invalid --service "${service}": expected a service name, such as mail`)
 
-  const online = nodes.filter(({ status }) => absenceOf(status) === undefined)
-  const lists = await Promise.all(online.map(({ node_id: id }) => readTasks(session, id, { limit: 1 })))
-  const found = lists.find((list) => !('unknown' in list) && list.databases?.some(({ service }) => service === store))
-  if (found) return { node: found.node, database: store }
-  throw usageError(
-    `${store} is neither a node nor a database whose tasks an online node runs. List the tasks with "p2p tasks"`,
-  )
+  // An empty variable in a script must not select every task.
+  const [empty] = Object.entries({ project, tenant, id, node }).find(([, value]) => value === '') ?? []
+  if (empty !== undefined) throw usageError(`--${empty} is empty. Give it a value, or leave it out`)
+
+  const isDead = state === 'dead-lettered' || state === 'aside'
+  return { state: isDead ? 'dead' : state, project, method: method ?? service, tenant, id, node }
 }
 
-/** Applies a change on every node, and reports the nodes on which the change fails. @returns the number of tasks changed */
-async function changeAll(
-  cli: CliContext,
-  nodes: ApiClusterNode[],
-  apply: (node: string) => Promise<number>,
-): Promise<number> {
-  const counts = await Promise.all(
-    nodes.map(async ({ node_id: node, status }) => {
-      let reason = absenceOf(status)
-      try {
-        if (reason === undefined) return await apply(node)
-      } catch (error) {
-        reason = messageOf(error)
-      }
-      const text = `Tasks on ${plain(node)}: unknown, not included (${plain(reason)})`
-      if (nodes.length === 1) throw new CliError('P2P_CLI_UNREACHABLE', text)
-      cli.stderr.write(`${text}\n`)
-      return 0
-    }),
-  )
-  return counts.reduce((sum, count) => sum + count, 0)
+/** @throws {CliError} P2P_CLI_USAGE */
+function paramsOf(task: string): { task: string } {
+  if (TASK_PARAMS.safeParse({ task }).success) return { task }
+  throw usageError(`Invalid task ID "${plain(task)}". Use an ID from "p2p tasks", or search with --id`)
+}
+
+/** A name that does not exist is a usage error, with its exit code. */
+function asUsageError(error: unknown): never {
+  const isMissing = codeOf(error) === 'P2P_TASK_NOT_FOUND' || codeOf(error) === 'P2P_NETWORK_NODE_UNKNOWN'
+  throw isMissing ? usageError(messageOf(error)) : error
 }

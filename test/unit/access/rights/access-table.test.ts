@@ -33,6 +33,7 @@ import {
 import { stubRepositories } from '../../api/support/stub-repositories.ts'
 import { stubInstaller } from '../../api/support/stub-installer.ts'
 import { StubAlerts } from '../../api/support/stub-alerts.ts'
+import { stubTaskAdmin } from '../../api/support/stub-tasks.ts'
 import { stubTimeline, stubWhy } from '../../api/support/stub-timeline.ts'
 import { CERTIFICATE_REQUEST, stubCaRotation, stubEnrolment, stubTrustAdmin } from '../../api/support/stub-trust.ts'
 
@@ -74,6 +75,7 @@ function startCoordinator(): Promise<StubNode> {
       orchestrator: new StubDeployments(),
     }),
     repositories: stubRepositories,
+    taskAdmin: stubTaskAdmin(),
     templates: {
       list: async () => ({ templates: [] }),
       connect: async ({ url }) => ({ url, commit: 'a'.repeat(40), templates: [] }),
@@ -683,6 +685,15 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'DELETE /api/hosts/{host}': () => ({ path: '/api/hosts/a.example', init: { method: 'DELETE' }, status: 204 }),
   'GET /api/hosts/{host}/routes': () => ({ path: '/api/hosts/a.example/routes', status: 404 }),
   'GET /api/hosts/{host}/check': () => ({ path: '/api/hosts/a.example/check' }),
+  'GET /api/tasks': () => ({ path: '/api/tasks' }),
+  'GET /api/tasks/{task}': () => ({ path: '/api/tasks/a1' }),
+  'POST /api/tasks/{task}/signal': () => ({ path: '/api/tasks/a1/signal', init: jsonBody({ name: 'approval' }) }),
+  'POST /api/tasks/{task}/retry': () => ({ path: '/api/tasks/a1/retry', init: { method: 'POST' } }),
+  'POST /api/tasks/retry': () => ({ path: '/api/tasks/retry', init: jsonBody({ state: 'dead' }) }),
+  'POST /api/tasks/{task}/cancel': () => ({ path: '/api/tasks/a1/cancel', init: { method: 'POST' } }),
+  'POST /api/tasks/cancel': () => ({ path: '/api/tasks/cancel', init: jsonBody({ state: 'dead' }) }),
+  'POST /api/tasks/{task}/drop': () => ({ path: '/api/tasks/a1/drop', init: { method: 'POST' } }),
+  'POST /api/tasks/drop': () => ({ path: '/api/tasks/drop', init: jsonBody({ state: 'dead' }) }),
   'GET /api/certificates': () => ({ path: '/api/certificates' }),
   'POST /api/certificates': () => ({ path: '/api/certificates', init: jsonBody({ certificate: '', key: '' }) }),
   'DELETE /api/certificates/{name}': () => ({

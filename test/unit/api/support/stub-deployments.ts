@@ -322,7 +322,8 @@ function pickArtifact(part: { artifact?: StoredArtifact }): { artifact?: StoredA
 }
 
 export class StubSecrets implements Secrets {
-  readonly mask = (service: string, text: string): string => new SecretMask([`secret-of-${service}`]).text(text)
+  readonly maskOf = (services: readonly string[]): SecretMask =>
+    new SecretMask(services.map((service) => `secret-of-${service}`))
   readonly values = new Map<string, string>([['shop/db', 'hunter2']])
 
   list(): SecretFacts[] {

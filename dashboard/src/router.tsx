@@ -9,6 +9,8 @@ import { Shell } from './components/shell/shell.tsx'
 import { parseSearch, stringifySearch, pickStrings } from './live/search-params.ts'
 import { LOG_LEVELS, type LogSearch } from './live/log-filter.ts'
 
+const taskSearch = (search: Record<string, unknown>) => pickStrings(search, ['state', 'method', 'tenant', 'id'])
+
 const root = createRootRoute({
   component: Shell,
   notFoundComponent: () => (
@@ -103,6 +105,12 @@ const projectTabs = [
   }),
   createRoute({
     getParentRoute: () => project,
+    path: 'tasks',
+    validateSearch: taskSearch,
+    component: lazyRouteComponent(() => import('./pages/project/tasks.tsx'), 'TasksTab'),
+  }),
+  createRoute({
+    getParentRoute: () => project,
     path: 'metrics',
     validateSearch: (search: Record<string, unknown>) => pickStrings(search, ['host', 'service', 'range']),
     component: lazyRouteComponent(() => import('./pages/project/metrics.tsx'), 'MetricsTab'),
@@ -189,7 +197,13 @@ const events = createRoute({
 const tasks = createRoute({
   getParentRoute: () => root,
   path: '/tasks',
+  validateSearch: taskSearch,
   component: lazyRouteComponent(() => import('./pages/tasks.tsx'), 'TasksPage'),
+})
+const task = createRoute({
+  getParentRoute: () => root,
+  path: '/tasks/$task',
+  component: lazyRouteComponent(() => import('./pages/task.tsx'), 'TaskPage'),
 })
 const people = createRoute({
   getParentRoute: () => root,
@@ -223,6 +237,7 @@ export const router = createRouter({
     certificates,
     events,
     tasks,
+    task,
     people,
     settings,
   ]),

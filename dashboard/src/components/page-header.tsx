@@ -1,4 +1,4 @@
-import { Link } from '@tanstack/react-router'
+import { Link, type LinkProps } from '@tanstack/react-router'
 import { createContext, type ReactNode, useContext } from 'react'
 import { Mark } from './state.tsx'
 import type { Tone } from './tone.ts'
@@ -15,7 +15,7 @@ export function PageHeader(props: {
   /** Text shown after the title in regular font weight. It usually contains a duration. */
   since?: ReactNode
   /** Breadcrumb link to the parent page. */
-  crumb?: { to: '/nodes' | '/services' | '/' | '/projects' | '/hosts' | '/traces'; text: string; aside?: ReactNode }
+  crumb?: Pick<LinkProps, 'to' | 'params'> & { text: string; aside?: ReactNode }
   /** Shown next to the title. */
   action?: ReactNode
   lead?: ReactNode
@@ -32,7 +32,7 @@ export function PageHeader(props: {
     <header className={isFilled ? `band band-${tone}` : 'band'}>
       {crumb && (
         <p className="crumb">
-          <Link to={crumb.to}>{crumb.text} /</Link>
+          <Link {...({ to: crumb.to, params: crumb.params } as LinkProps)}>{crumb.text} /</Link>
           {crumb.aside}
         </p>
       )}

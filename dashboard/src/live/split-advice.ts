@@ -42,7 +42,7 @@ const WORD = String.raw`[\w*](?:[\w./-]*\w)?`
 const COMMAND = new RegExp(
   `(?<run>[Rr]un:? )?p2p (?:(?<named>${WITH_NAME.join('|')}) (?<name>${WORD})|(?<plain>${WITHOUT_NAME.join('|')}))` +
     String.raw`(?:(?<=undo \S+) (?<revision>\d+))?` +
-    `(?<flags>(?: --(?:node|service|host|level|grep|from) ${WORD}| --skip-checks)*)(?=$|[.,;](?: |$))`,
+    `(?<flags>(?: --(?:node|service|host|level|grep|from|state) ${WORD}| --skip-checks)*)(?=$|[.,;](?: |$))`,
   'g',
 )
 

@@ -36,7 +36,7 @@ function useIsAmong(projects: readonly string[] | undefined, of: Target): boolea
   return projects?.some((own) => project === own || project?.startsWith(`${own}-preview-`)) ?? false
 }
 
-/** Whether the user may view what belongs to no project, such as certificates and tasks. */
+/** Whether the user may view what belongs to no project, such as certificates. */
 export function useSeesCluster(): boolean {
   return !seesOnlyProjects(useLive().session.me)
 }

@@ -31,6 +31,7 @@ const TABS = [
   { to: '/projects/$project/domains', text: 'Domains' },
   { to: '/projects/$project/logs', text: 'Logs' },
   { to: '/projects/$project/traces', text: 'Traces' },
+  { to: '/projects/$project/tasks', text: 'Tasks' },
   { to: '/projects/$project/metrics', text: 'Metrics' },
   { to: '/projects/$project/data', text: 'Data' },
   { to: '/projects/$project/console', text: 'Console' },

@@ -134,7 +134,7 @@ const CAUSES: Readonly<Record<ProblemCause, readonly [category: WhyCategory, rem
   'trial-failed': ['deploy', 'Read the latest logs: p2p logs {service}'],
   'tasks-dead-lettered': [
     'tasks',
-    'To see why, run p2p tasks --node {node} --service {service}. Once you have fixed the cause, run p2p tasks retry --all --node {node} --service {service}',
+    'To see why, run p2p tasks --state dead --service {service}. Once you have fixed the cause, run p2p tasks retry --all --node {node} --service {service}',
   ],
   'tasks-backlog': [
     'tasks',

@@ -65,7 +65,11 @@ export class ClusterTraces {
     return Promise.all(
       newest.map(async ({ trace, failed }) => {
         const message = failed && (await this.#messageOf(failed))
-        return { ...trace, ...(message !== undefined && { message }) }
+        if (message === undefined) return trace
+
+        // Several tasks may have failed in one trace, so the error of another method must not pass for that of the named one.
+        const isOfOther = trace.host === undefined && failed?.name !== trace.name
+        return { ...trace, message: isOfOther ? `${failed?.name}: ${message}` : message }
       }),
     )
   }

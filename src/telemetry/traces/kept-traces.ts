@@ -26,7 +26,6 @@ const SHOWN_BY: Partial<Record<ProblemCause, KeepReason>> = {
   'route-failing': 'failed',
   'route-regressed': 'failed',
   'log-errors': 'failed',
-  'tasks-dead-lettered': 'failed',
   slow: 'slow',
 }
 

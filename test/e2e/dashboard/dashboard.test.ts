@@ -33,6 +33,7 @@ import {
   startDashboardStub,
   stubLines,
 } from '../support/dashboard-stub.ts'
+import { DEAD_TASK, SLEEPING_TASK } from '../support/dashboard-tasks.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import {
   eventually,
@@ -288,7 +289,8 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     ['/updates', 'Updates', 'Cannot find module'],
     ['/certificates', 'Certificates', 'worker-porto-9'],
     ['/settings', 'Your account', '10.20.7.31'],
-    ['/tasks', '1 task', 'mail/send'],
+    ['/tasks', 'Tasks', 'the card of order 48213 has expired'],
+    [`/tasks/${DEAD_TASK}`, /^tickets-web.refund/, 'provider.ts:41:11'],
     ['/people', 'Users', 'grace@example.org'],
     ['/events', 'Events', 'shop 2.5.0 is deployed'],
   ]
@@ -555,19 +557,44 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     assert.equal(await dialog.getByLabel('New value').inputValue(), '')
   })
 
-  await t.test('retries and drops tasks, and names the nodes whose tasks are unknown', async (t) => {
+  await t.test('finds tasks, offers only the actions that can work, and names what is unknown', async (t) => {
     const { page } = await enter(t, browser, stub, '/tasks')
     await page.getByText('The tasks on worker-lisbon-1 are unknown').waitFor()
     await page.getByText('The tasks in blog-db are unknown').waitFor()
     const dialog = page.getByRole('dialog')
-    for (const name of ['Retry', 'Drop all dead-lettered…']) {
-      await page.getByRole('button', { name, exact: true }).click()
-      await dialog.getByRole('button', { name: name.replace('…', '') }).click()
+    const button = (name: string) => page.getByRole('button', { name, exact: true })
+    const confirm = async (name: string): Promise<void> => {
+      await dialog.getByRole('button', { name }).click()
       await dialog.waitFor({ state: 'detached' })
     }
+
+    await page.getByLabel('Tenant').fill('harbour-tours')
+    await button('All 1').waitFor()
+    await button('Drop all dead-lettered…').click()
+    await confirm('Drop all dead-lettered')
+    await page.getByText('1 task dropped.').waitFor()
+
+    await page.getByRole('link', { name: 'tickets-web/refund' }).click()
+    await button('Retry').click()
+    await confirm('Retry')
+    await page.getByText('Queued to run now.').waitFor()
+    assert.equal(await button('Send signal…').or(button('Cancel task…')).count(), 0)
+
+    await page.goto(`${stub.url}/dashboard/tasks/${SLEEPING_TASK}`)
+    await button('Send signal…').click()
+    await dialog.getByLabel('Data').fill('{by: ada}')
+    await dialog.getByRole('button', { name: 'Send signal', disabled: true }).waitFor()
+    await dialog.getByLabel('Data').fill('{"by":"ada"}')
+    await confirm('Send signal')
+    assert.equal(await button('Retry').count(), 0)
+
     assert.deepEqual(
-      stub.acts.splice(0).map((act) => act.replace(/.*"method":/, '')),
-      ['"system/retry_tasks","params":{"number":17,"database":"shop-db"}}', '"system/drop_tasks","params":{}}'],
+      stub.acts.splice(0).map((act) => act.trim()),
+      [
+        'POST /api/tasks/drop {"state":"dead","tenant":"harbour-tours"}',
+        `POST /api/tasks/${DEAD_TASK}/retry`,
+        `POST /api/tasks/${SLEEPING_TASK}/signal {"name":"approval","data":{"by":"ada"}}`,
+      ],
     )
   })
 

@@ -10,11 +10,12 @@ import { chromium } from 'playwright-core'
 import { BROWSER_FLAGS, chromiumPath } from './browser.ts'
 import { FAILING_ROUTE } from './dashboard-project.ts'
 import { HOSTILE_SERVICE, stubProblem, STUB_LINK, startDashboardStub, type StubOptions } from './dashboard-stub.ts'
+import { DEAD_TASK, SLEEPING_TASK } from './dashboard-tasks.ts'
 
 const CALM = { isCalm: true }
 const BAD = { isTaken: false }
 const PROJECT = { ...CALM, hasProject: true }
-const TABS = ['deploys', 'variables', 'domains', 'logs', 'metrics', 'data', 'console', 'settings']
+const TABS = ['deploys', 'variables', 'domains', 'logs', 'tasks', 'metrics', 'data', 'console', 'settings']
 
 const PAGES: Record<string, [path: string, cluster: Partial<StubOptions>]> = {
   overview: ['', { ...BAD, hasProject: true }],
@@ -38,6 +39,8 @@ const PAGES: Record<string, [path: string, cluster: Partial<StubOptions>]> = {
   moment: [`/logs?at=${new Date(Date.now() - 12_000).toISOString()}`, BAD],
   variables: ['/services/shop?tab=settings', BAD],
   tasks: ['/tasks', BAD],
+  task: [`/tasks/${DEAD_TASK}`, PROJECT],
+  'task-sleeping': [`/tasks/${SLEEPING_TASK}`, PROJECT],
   updates: ['/updates', BAD],
   certificates: ['/certificates', CALM],
   events: ['/events', BAD],
@@ -51,6 +54,7 @@ const SCHEMES = ['light', 'dark'] as const
 /** The screenshots that the docs use. */
 const KEPT = new Set([
   ...['overview', 'calm', 'project'].flatMap((name) => SCHEMES.map((scheme) => `${name}-desktop-${scheme}`)),
+  'task-desktop-light',
   'calm-phone-dark',
   'project-phone-light',
   'project-domains-phone-light',

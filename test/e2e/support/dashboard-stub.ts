@@ -17,6 +17,7 @@ import {
   restorePlan,
   STAGING,
 } from './dashboard-project.ts'
+import { taskResponse } from './dashboard-tasks.ts'
 import type { Cleanup } from './node-process.ts'
 import type { ApiGateway, ApiHost, WhyAnswer } from '../../../src/api/types.ts'
 
@@ -1226,8 +1227,7 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
     if (!isKnown(request)) return json(401, { code: 'P2P_RPC_AUTHENTICATION_REQUIRED', detail: 'Run "p2p login"' })
     if (request.method !== 'GET') {
       if (!isQuestion(pathname, body)) acts.push(`${request.method} ${pathname} ${body}`.trim())
-      if (pathname === '/rpc')
-        return json(200, { jsonrpc: '2.0', id: 1, result: rpcResult(body, searchParams.get('node')) })
+      if (pathname === '/rpc') return json(200, { jsonrpc: '2.0', id: 1, result: rpcResult(body) })
       if (pathname.endsWith('/plan')) return json(200, planFor(pathname, body))
       if (pathname === '/auth/totp') {
         return json(200, {
@@ -1243,6 +1243,7 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
         const results = TARGETS.map(({ name, failure }) => ({ target: name, sent: !failure, duration_ms: 84, failure }))
         return json(200, { results })
       }
+      if (pathname.startsWith('/api/tasks/')) return json(200, { changed: 1, unknown: [] })
       if (pathname === '/api/repos') return json(200, CONNECTED)
       if (pathname === '/api/artifacts') return json(201, { offset: 0 })
       if (pathname === '/api/tokens') return json(201, { token: 'P2PJ1-join-token', facts: {} })
@@ -1276,7 +1277,7 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
       const kind = searchParams.get('kind')
       return json(200, { events: events.filter((event) => kind === null || event.kind === kind) })
     }
-    const known = answers[decodeURIComponent(pathname)]
+    const known = answers[decodeURIComponent(pathname)] ?? taskResponse(pathname, searchParams)
     return known === undefined
       ? json(404, { code: 'P2P_HTTP_NOT_FOUND', detail: `Not found: ${pathname}` })
       : json(200, known)
@@ -1416,25 +1417,11 @@ function isQuestion(pathname: string, body: string): boolean {
   return (
     pathname.endsWith('/plan') ||
     body.includes('"dry_run":true') ||
-    (pathname === '/rpc' && /get_upgrade|describe_service|get_disk_use|list_tasks/.test(body))
+    (pathname === '/rpc' && /get_upgrade|describe_service|get_disk_use/.test(body))
   )
 }
 
-function rpcResult(body: string, node: string | null): unknown {
-  if (body.includes('list_tasks')) {
-    const task = {
-      task: 'shop-db:17',
-      database: 'shop-db',
-      state: 'aside',
-      method: 'mail/send',
-      attempts: 20,
-      reason: 'Mailbox full',
-    }
-    const tasks = node === 'worker-berlin-1' ? [{ ...task, added_at_ms: NOW_MS - DAY_MS, next_at_ms: 0 }] : []
-    const databases = tasks.length > 0 ? [{ service: 'blog-db', unknown: `it is not running on ${node}` }] : []
-    return { waiting: 0, aside: tasks.length, tasks, databases }
-  }
-  if (/(retry|drop)_tasks/.test(body)) return { changed: 1 }
+function rpcResult(body: string): unknown {
   if (body.includes('get_upgrade')) return null
   if (body.includes('describe_service')) return SHOP_DETAILS
   if (body.includes('get_disk_use')) return DISK_USE

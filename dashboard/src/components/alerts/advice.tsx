@@ -22,8 +22,6 @@ const FIXED_LINKS = {
   gateways: { text: 'the list of gateways', page: { to: '/hosts' } },
   top: { text: 'the graphs of the services', page: { to: '/services' } },
   ca: { text: 'the certificates', page: { to: '/certificates' } },
-  tasks: { text: 'the tasks', page: { to: '/tasks' } },
-  'tasks retry --all': { text: 'the tasks to retry them', page: { to: '/tasks' } },
   'alerts test': { text: 'the notification targets', page: { to: '/events', search: { view: 'alerts' } } },
 } as const
 
@@ -64,13 +62,14 @@ function Command({ verb, name, flags, revision }: AdvisedCommand): ReactNode {
     return mayOperate ? <DeployHeadButton text={text} name={name} skipsChecks={skipsChecks} /> : ASK_OPERATOR
   }
 
-  return commandLink({ verb, name, flags }, { isNode, isProject })
+  const owner = projects?.find(({ services }) => services.includes(flags['service'] ?? ''))?.name
+  return commandLink({ verb, name, flags }, { isNode, isProject, owner })
 }
 
-/** @param named what the command's name refers to */
+/** @param named what the command's name refers to, and the project of its `--service` */
 function commandLink(
   { verb, name, flags }: AdvisedCommand & { verb: LinkedVerb },
-  named: { isNode: boolean; isProject: boolean },
+  named: { isNode: boolean; isProject: boolean; owner: string | undefined },
 ): ReactNode {
   if (verb === 'logs') return logsLink(name, flags)
   if (verb === 'why') return whyLink(name, named.isNode)
@@ -79,6 +78,9 @@ function commandLink(
   if (verb === 'backups run') return link(`the backups of ${name}`, { to: '/backups' })
   if (verb === 'hosts pause') return link(name, hostPage(name))
   if (verb === 'repos log' || verb === 'repos approve') return link(`the last push to ${name}`, deploysPage(name))
+  if (verb === 'tasks') return link('the tasks', tasksPage(named.owner, flags))
+  if (verb === 'tasks retry --all')
+    return link('the tasks to retry them', tasksPage(named.owner, { state: 'dead', ...flags }))
 
   const { text, page } = FIXED_LINKS[verb]
   return link(text, page)
@@ -115,6 +117,13 @@ function servicePage(service: string): LinkProps {
 
 function deploysPage(project: string): LinkProps {
   return { to: '/projects/$project/deploys', params: { project } }
+}
+
+function tasksPage(project: string | undefined, { service, state }: AdvisedCommand['flags']): LinkProps {
+  const search = { ...(state && { state }), ...(service && { method: service }) }
+  return project === undefined
+    ? { to: '/tasks', search }
+    : { to: '/projects/$project/tasks', params: { project }, search }
 }
 
 function hostPage(host: string): LinkProps {

@@ -53,7 +53,7 @@ const LINKS = [
   { to: '/people', key: '9', text: 'Users', icon: <UsersIcon /> },
 ] as const
 /** The pages that show nothing of a single project. */
-const CLUSTER_PAGES = ['/tasks', '/updates', '/certificates']
+const CLUSTER_PAGES = ['/updates', '/certificates']
 /** Phones show this many links, and put the rest under "More". */
 const TOP_LINKS = 2
 

@@ -125,8 +125,6 @@ function changeOne(queue: TaskQueue, id: string, change: TaskChange | TaskSignal
       if (typeof change === 'object') return signalTask(needs, task, change)
 
       const { state } = foundTask(queue, task)
-      if (change === 'retry' && state === 'sleeping')
-        throw new RpcError('P2P_TASK_CONFLICT', `Task ${id} is sleeping, and a retry does not end a sleep or a wait`)
       if (CHANGES[change](needs, task)) return
 
       if (change === 'retry' && state !== 'succeeded')

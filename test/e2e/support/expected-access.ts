@@ -595,7 +595,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ],
   ['upgrade nodes', ADMINS, ['upgrades/plan', 'upgrades/begin']],
 
-  ['queue a task', ['service'], ['system/keep_call']],
+  ['queue or use a task', ['service'], ['system/keep_call', ['system/use_task', { action: 'get', task: 'x' }]]],
   ['open a channel', ['worker'], ['POST /p2p/v1/channel']],
   ["report a node's own logs and metrics", ['worker'], ['log_collector/add_logs', 'metrics_dashboard/report_metrics']],
   [
@@ -606,6 +606,9 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['log_collector/get_spans', { trace_id: 'a'.repeat(32) }],
       ['log_collector/get_flows', {}],
       ['system/take_tasks', { tasks: [] }],
+      ['system/ask_task_store', {}],
+      'system/run_tasks',
+      'system/report_tasks',
       ['system/manage_tasks', { action: 'find', task: 'x' }],
       ['system/move_tasks', { to: { nodeId: 'worker-1' } }],
       ['system/erase_tasks', { services: ['none'] }],

@@ -72,7 +72,6 @@ test('users find, read and change tasks, within their projects and roles', async
     await untilCounts({ sleeping: 3 })
     assert.match(await run('tasks', '--id', 'paid'), /shop-billing\/refund +sleeping .* Waits for the signal approval/)
     assert.deepEqual((await show(paid, owner)).actions, ['signal', 'cancel', 'drop'])
-    assert.match(await answer(owner, ['POST', `/api/tasks/${paid}/retry`]), /^409 .*is sleeping/)
 
     await run('tasks', 'signal', paid, 'approval', '{"by":"finance"}')
     await send(owner, 'POST', `/api/tasks/${refused}/signal`, { name: 'approval', data: { by: 'nobody' } })
@@ -88,6 +87,7 @@ test('users find, read and change tasks, within their projects and roles', async
       'wait approval succeeded',
     ])
     assert.match((await p2p(['tasks', 'signal', paid, 'approval'], { cwd })).stderr, /has succeeded/)
+    assert.match(await answer(owner, ['POST', `/api/tasks/${paid}/retry`]), /^409 .*it has succeeded/)
   })
 
   await t.test('pages have dead tasks first, and then the newest first', async () => {

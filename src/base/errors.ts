@@ -302,6 +302,11 @@ export const ERROR_CODES = {
   P2P_TASK_INVALID: { rpc: -32057, http: 422, retryable: false },
   /** The task does not exist, is no longer kept, or belongs to another project or tenant. @fix Use the ID that `later` has returned. */
   P2P_TASK_NOT_FOUND: { rpc: -32058, http: 404, retryable: false },
+  /**
+   * The option `transaction` is not an open transaction in a PostgreSQL of the project. Nothing was queued or published.
+   * @fix Pass the connection on which the transaction runs, not a pool, and await the call before you commit.
+   */
+  P2P_TASK_TRANSACTION_INVALID: { rpc: -32057, http: 422, retryable: false },
   // HTTP API and access tokens
   /**
    * The password is correct, but the account requires a second factor.

@@ -211,6 +211,11 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
     return this.#host
   }
 
+  /** Publishes the events of transactions. */
+  get eventHub(): Pick<EventHub, 'announce' | 'distribute'> {
+    return this.#events
+  }
+
   get taskTargets(): TaskTargets {
     const dispatch = this.#dispatch
     return {

@@ -2,7 +2,7 @@ export type { Call, CallTarget } from '../rpc/index.ts'
 export { bothListeners, type CallSpan, openSpan, type SpanListener } from './calls/call-span.ts'
 export { currentTraceId } from './calls/call-context.ts'
 export { withStack } from './calls/thrown-at.ts'
-export { isSibling, resolveService, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
+export { isSibling, resolveMethod, resolveService, serviceOf, ServiceScopes } from './calls/scopes/service-scopes.ts'
 export type { PublishedEvent } from './events/subscribers.ts'
 export type { ResultCache } from './calls/dispatch/result-cache.ts'
 export type {
@@ -82,7 +82,10 @@ export {
   PYTHON_PACKAGES,
   RUNTIME_PROGRAMS,
 } from './definition/built-folder.ts'
-export { matchesTopic } from './events/event-topic.ts'
+export { checkTopic, invokedMethods, matchesTopic } from './events/event-topic.ts'
+export { eventText } from './events/event-text.ts'
+export type { EventHub } from './events/event-hub.ts'
+export { DATABASE_IDENTITY, JOIN_TRANSACTION, type JoinedTransaction } from './calls/transaction.ts'
 export { topicPatternOf } from './events/subscribers.ts'
 export { createTaskClient, USE_TASK } from './calls/task-client.ts'
 export type { RetryPolicy, TaskInfo, TaskState } from './sdk/task.ts'

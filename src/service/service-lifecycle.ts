@@ -12,6 +12,7 @@ import { prepareToDescribe } from './definition/describe-schema.ts'
 import type { Settings } from './child/child-message.ts'
 import { formatMethodName } from '../rpc/index.ts'
 import { withEventServices } from './calls/bound-service.ts'
+import { withTransactions } from './events/publish-in-transaction.ts'
 import { callContext } from './calls/call-context.ts'
 import type { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
 import type { LocalMethod } from './calls/dispatch/local-method.ts'
@@ -118,7 +119,10 @@ export class ServiceLifecycle {
       name,
       logger: needs.log.child(`Service.${name}`),
       proxy: needs.createProxy(name, () => this.#runtime),
-      events: withEventServices(this.#events, () => this.#runtime),
+      events: withEventServices(
+        withTransactions(this.#events, () => this.#runtime),
+        () => this.#runtime,
+      ),
       tasks: createTaskClient(() => this.#runtime.proxy),
       metrics: this.#metrics,
       get config() {

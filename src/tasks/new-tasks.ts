@@ -82,15 +82,20 @@ export class NewTasks {
   /**
    * Stores all of the tasks, or none. It never falls back on this node's disk, because a confirmed task must outlive this machine.
    * @param origin the service that has queued them
+   * @param mayExist set if they may have been stored before
    * @returns their IDs, once they are durable
    * @throws {P2PError}
    */
-  async store(origin: string, tasks: NewTask[]): Promise<string[]> {
+  async store(
+    origin: string,
+    tasks: NewTask[],
+    { mayExist = false, signal }: { mayExist?: boolean; signal?: AbortSignal } = {},
+  ): Promise<string[]> {
     const { clock } = this.#needs
     const deadlineMs = clock.nowMs() + STORE_MS_MAX
     const isNamed = tasks.some(({ request }) => (request.name ?? request.key) !== undefined)
 
-    for (let isFirstTry = true; ; isFirstTry = false) {
+    for (let isFirstTry = !mayExist; ; isFirstTry = false) {
       const { nodeId, database } = this.#storeOf(origin, isNamed)
       try {
         if (nodeId === undefined) throw new Error('it is not on any node')
@@ -106,7 +111,7 @@ export class NewTasks {
         if (isFull || clock.nowMs() + STORE_RETRY_MS >= deadlineMs)
           throw unconfirmed({ nodeId, database }, error, isFull)
       }
-      await delay(clock, STORE_RETRY_MS)
+      await delay(clock, STORE_RETRY_MS, signal)
     }
   }
 

@@ -9,6 +9,8 @@ import type { TaskErasure, TaskMove } from './contract/task-transfer.ts'
 import { NewTasks } from './new-tasks.ts'
 import { NodeQueues, type NodeQueuesNeeds, type OpenDatabase } from './node-queues.ts'
 import { takeFromOlderNode } from './older-nodes.ts'
+import { NodeOutboxes, type NodeOutboxesNeeds } from './outbox/node-outboxes.ts'
+import { Transactions } from './outbox/transactions.ts'
 import { eraseTasks, moveTasks, type TaskMover } from './queue/hand-over.ts'
 import { originCounts, type QueueStats, queueStats } from './queue/queue-stats.ts'
 import { RecentOrigins } from './recent-origins.ts'
@@ -31,6 +33,7 @@ const QUEUES_MAX = 512
 export interface NodeTasksNeeds
   extends Omit<NodeQueuesNeeds, 'admission' | 'send' | 'started'>,
     Pick<TaskRunnerNeeds, 'targets' | 'spans'>,
+    Pick<NodeOutboxesNeeds, 'outboxes'>,
     Pick<StoreRequestsNeeds, 'calls'> {
   scopes: ServiceScopes
   /** Sends the coordinators a report with {@link NodeTasks.report}. Never rejects. */
@@ -49,6 +52,8 @@ export class NodeTasks implements Component {
   readonly queues: NodeQueues
   readonly requests: StoreRequests
   readonly newTasks: NewTasks
+  readonly outboxes: NodeOutboxes
+  readonly transactions: Transactions
   readonly finder: TaskFinder
   readonly runner: TaskRunner
   readonly #needs: NodeTasksNeeds
@@ -68,6 +73,7 @@ export class NodeTasks implements Component {
     const started = this.#started.promise
     const queues = new NodeQueues({ ...needs, admission, started, send: (to, order) => this.#order(to, order) }, nodeId)
     const requests = new StoreRequests({ ...needs, queues, origins }, identity)
+    const newTasks = new NewTasks({ ...needs, admission, requests }, nodeId)
 
     this.#needs = needs
     this.#nodeId = nodeId
@@ -75,8 +81,10 @@ export class NodeTasks implements Component {
     this.#origins = origins
     this.queues = queues
     this.requests = requests
-    this.newTasks = new NewTasks({ ...needs, admission, requests }, nodeId)
-    this.finder = new TaskFinder({ ...needs, requests }, nodeId)
+    this.newTasks = newTasks
+    this.outboxes = new NodeOutboxes({ ...needs, admission, newTasks }, nodeId)
+    this.transactions = new Transactions({ ...needs, newTasks, requests, local: this.outboxes }, nodeId)
+    this.finder = new TaskFinder({ ...needs, requests, transactions: this.transactions }, nodeId)
     this.runner = new TaskRunner({ ...needs, identity, send: (to, report) => this.#report(to, report) })
   }
 
@@ -86,8 +94,10 @@ export class NodeTasks implements Component {
       this.#admission.follow(),
       this.runner.follow(),
       scopes.onPlan(() => this.queues.followPlan()),
+      scopes.onPlan(() => this.outboxes.followPlan()),
     )
     this.queues.followPlan()
+    this.outboxes.followPlan()
     this.#started.resolve()
 
     // A disk that cannot be opened is tried again, and holds nothing else up.
@@ -103,12 +113,17 @@ export class NodeTasks implements Component {
   async close(): Promise<void> {
     for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe()
     this.#closing.abort()
+    this.outboxes.stop()
     await this.queues.stop()
   }
 
   /** Queues a call of a service on this node. @param params as JSON @returns the task's ID, once it is durable @throws {P2PError} */
   async queue(request: TaskRequest, params: string, delayMs = 0): Promise<string> {
-    const [id = ''] = await this.newTasks.store(request.service, [this.newTasks.make(request, params, delayMs)])
+    const task = this.newTasks.make(request, params, delayMs)
+    const earlier = this.transactions.awaitEarlier(task.request)
+    if (earlier) await earlier
+
+    const [id = ''] = await this.newTasks.store(request.service, [task])
     return id
   }
 

@@ -7,6 +7,7 @@ import { newTraceId } from '../rpc/index.ts'
 import { type ServiceScopes, storedText, type TaskInfo, VALUE_BYTES_MAX } from '../service/index.ts'
 import type { TaskDestination } from './contract/task-transfer.ts'
 import { currentStoreOf, isFinal, STORE_MS_MAX, STORE_RETRY_MS } from './new-tasks.ts'
+import type { Transactions } from './outbox/transactions.ts'
 import type { TaskUse, UsedTask } from './queue/use-task.ts'
 import type { RequestLimit, StoreRequests } from './store-requests.ts'
 
@@ -20,6 +21,7 @@ export interface TaskFinderNeeds {
   membership: Pick<Membership, 'members'>
   scopes: Pick<ServiceScopes, 'of' | 'tasksOf'>
   requests: StoreRequests
+  transactions: Pick<Transactions, 'flush'>
 }
 
 /** A service of this node, and the call for which it asks. */
@@ -90,7 +92,7 @@ export class TaskFinder {
 
     for (;;) {
       try {
-        return await this.#find(asker, use)
+        return await this.#findCommitted(asker, use)
       } catch (error) {
         if (isFinal(error) || (error instanceof RpcError && error.code === 'P2P_TASK_NOT_FOUND')) throw error
         if (clock.nowMs() + STORE_RETRY_MS >= deadlineMs)
@@ -99,6 +101,17 @@ export class TaskFinder {
           })
       }
       await delay(clock, STORE_RETRY_MS, asker.signal())
+    }
+  }
+
+  /** A task whose transaction has just committed may still be in an outbox. */
+  async #findCommitted(asker: TaskAsker, use: TaskUse): Promise<UsedTask> {
+    try {
+      return await this.#find(asker, use)
+    } catch (error) {
+      const isMissing = error instanceof RpcError && error.code === 'P2P_TASK_NOT_FOUND'
+      if (!isMissing || !(await this.#needs.transactions.flush(asker.service, asker.signal()))) throw error
+      return this.#find(asker, use)
     }
   }
 

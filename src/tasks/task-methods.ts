@@ -4,6 +4,7 @@ import { ADMIN_REQUEST, serveAdmin } from './admin/node-admin.ts'
 import { ERASE_TASKS, MOVE_TASKS } from './contract/task-transfer.ts'
 import type { NodeTasks } from './node-tasks.ts'
 import { TAKE_TASKS } from './older-nodes.ts'
+import { OUTBOX_REQUEST } from './outbox/node-outboxes.ts'
 import { RUN_ORDER, RUN_REPORT } from './run-messages.ts'
 import { serviceMethods } from './service-methods.ts'
 import { STORE_REQUEST } from './store-requests.ts'
@@ -25,6 +26,12 @@ function nodeMethods(tasks: NodeTasks, nodeId: NodeId) {
         'Stores, reads or changes tasks on this node, or in a database whose primary it has. Used by other nodes',
       params: STORE_REQUEST,
       handler: (request) => tasks.requests.serve(request),
+    }),
+    ask_outbox: method({
+      ...BETWEEN_NODES,
+      description: 'Prepares or empties the outbox of a database whose primary this node has. Used by other nodes',
+      params: OUTBOX_REQUEST,
+      handler: (request) => tasks.outboxes.serve(request),
     }),
     take_tasks: method({
       ...BETWEEN_NODES,

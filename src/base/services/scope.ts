@@ -60,6 +60,15 @@ export interface TaskNode {
   isFormer?: true
 }
 
+/** A PostgreSQL service whose transactions can queue a project's tasks. */
+export interface Outbox {
+  service: string
+  /** The node that moves those tasks to the project's queue: that of the primary. Absent while there is none. */
+  nodeId?: NodeId | undefined
+  /** Set if a program may call its SQL function, which must therefore exist before its first use. */
+  isNeeded?: true
+}
+
 /** Where the tasks of a project, or of the services outside projects, are stored. */
 export interface TaskPlan {
   taskDatabases?: readonly TaskDatabase[]
@@ -86,6 +95,8 @@ export interface ProjectScope extends ServiceScope, TaskPlan {
   neighbours?: Readonly<Record<string, string>>
   /** Its services that a deploy is about to change. */
   changing?: readonly string[]
+  /** Absent if it has no PostgreSQL, or no service that can queue tasks. */
+  outboxes?: readonly Outbox[]
 }
 
 /** One end of a message. A service outside projects has no scope. */

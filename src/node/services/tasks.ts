@@ -32,25 +32,37 @@ export function createTasks(
 ): NodeTasks {
   const disk = taskDisk(vault.store, join(stateDirectory, 'tasks'), identity.nodeId)
 
-  async function openDatabase(service: string, project: string, signal: AbortSignal) {
+  async function serverOf(service: string, signal: AbortSignal) {
     const instances = services.host.stateOf(service)?.instances ?? []
     if (!instances.some(({ state }) => state === 'running')) throw new Error(`it is not running on ${identity.nodeId}`)
 
     const { manifest, secrets } = await specOf(service, signal)
-    const server = {
+    return {
       service,
+      appDatabase: manifest.managedDatabase?.name ?? '',
       user: secrets[DATABASE_SECRETS.user] ?? '',
       password: secrets[DATABASE_SECRETS.password] ?? '',
       connect: () => connectToPort(`${service}:${manifest.managedDatabase?.port}`, [identity.nodeId]),
     }
+  }
+
+  async function openDatabase(service: string, project: string, signal: AbortSignal) {
+    const server = await serverOf(service, signal)
     // Only a node with such a database loads its driver.
     const { openPostgresStore } = await import('../../tasks/postgres/index.ts')
     return openPostgresStore(server, project, signal)
   }
 
+  async function openOutbox(service: string, signal: AbortSignal) {
+    const server = await serverOf(service, signal)
+    const { openPostgresOutbox } = await import('../../tasks/postgres/index.ts')
+    return openPostgresOutbox(server, server.appDatabase)
+  }
+
+  const outboxes = { open: openOutbox, events: services.eventHub }
   const { scopes, taskTargets: targets } = services
   return new NodeTasks(
-    { clock, random, log, membership, calls: services, scopes, targets, disk, openDatabase, announce, spans },
+    { clock, random, log, membership, calls: services, scopes, targets, disk, openDatabase, outboxes, announce, spans },
     identity,
   )
 }

@@ -38,7 +38,7 @@ export function withEventServices(events: ServiceEvents, runtime: () => ServiceR
   }
 
   return {
-    publish: (topic, data) => events.publish(topic, data),
+    publish: (topic, data, options) => events.publish(topic, data, options),
     subscribe: (pattern, handler, options) =>
       events.subscribe(pattern, (data, event) => handler(data, received(event)), options),
   }
@@ -90,7 +90,7 @@ class Binding implements ProxyHandler<ServiceRuntime> {
 
   #boundEvents(events: ServiceRuntime['events']): ServiceRuntime['events'] {
     return {
-      publish: (topic, data) => this.#send(() => events.publish(topic, data)),
+      publish: (topic, data, options) => this.#send(() => events.publish(topic, data, options)),
       subscribe: (pattern, handler, options) => events.subscribe(pattern, handler, options),
     }
   }

@@ -4,6 +4,7 @@ import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import type { Caller } from '../definition/descriptor.ts'
 import { currentCause } from './call-context.ts'
+import { JOIN_TRANSACTION, writeInTransaction } from './transaction.ts'
 import { ATTACH } from '../sdk/symbols.ts'
 import type { CallOptions, LaterOptions, ServiceProxy } from '../sdk/service-proxy.ts'
 import type { ServiceRuntime } from '../sdk/service-runtime.ts'
@@ -39,6 +40,11 @@ export function createServiceProxy(
   runtime: () => ServiceRuntime,
 ): ServiceProxy {
   const invoke: Invoke = (method, params, options, target) => {
+    if ((options as LaterOptions | undefined)?.transaction !== undefined) {
+      const message = `Cannot call ${method} in a transaction: only a task can join one. Use proxy.SERVICE.later.METHOD`
+      return Promise.reject(new RpcError('P2P_RPC_INVALID_REQUEST', message))
+    }
+
     const response = needs.caller.call(method, params, requestOf(needs, principal, options), target)
     return options && 'fallback' in options ? response.catch((error) => fallback(options, error)) : response
   }
@@ -60,14 +66,21 @@ function serviceHandle(invoke: Invoke, service: string): object {
 }
 
 async function queueTask(invoke: Invoke, method: string, params: unknown, options: LaterOptions): Promise<unknown> {
-  const { delayMs, id, key, subject, signal, ...others } = options
+  const { delayMs, id, key, transaction, subject, signal, ...others } = options
   const [unknown] = Object.keys(others)
   if (unknown !== undefined) {
-    const known = 'Its options are delayMs, id, key, subject and signal. Set retry and timeoutMs on the method'
+    const known =
+      'Its options are delayMs, id, key, transaction, subject and signal. Set retry and timeoutMs on the method'
     throw new RpcError('P2P_RPC_INVALID_REQUEST', `Cannot queue ${method}: "later" has no option ${unknown}. ${known}`)
   }
 
-  return invoke(KEEP_CALL, { method, params, delay_ms: delayMs, id, key }, { subject, signal } as CallOptions, 'local')
+  const task = { method, params, delay_ms: delayMs, id, key }
+  const send = (name: string, sent: object): Promise<unknown> =>
+    invoke(name, sent, { subject, signal } as CallOptions, 'local')
+  if (transaction === undefined) return send(KEEP_CALL, task)
+
+  const join = (connection: object): Promise<unknown> => send(JOIN_TRANSACTION, { connection, task })
+  return { task: await writeInTransaction(transaction, `Cannot queue ${method}`, join) }
 }
 
 /** Returns an object whose properties are created on first access. */

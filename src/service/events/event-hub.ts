@@ -23,7 +23,7 @@ import { partyIn, serviceOf, type ServiceScopes } from '../calls/scopes/service-
 import { EVENT_METHOD } from './event-methods.ts'
 import type { InheritedCause } from './event-cause.ts'
 import { eventText } from './event-text.ts'
-import { checkTopic, matchesTopic } from './event-topic.ts'
+import { checkTopic, invokedMethods, matchesTopic } from './event-topic.ts'
 import { LostEvents } from './lost-events.ts'
 import { ALL, type PublishedEvent, Subscribers, type ServiceSubscription, type SubscriptionEnd } from './subscribers.ts'
 
@@ -127,16 +127,31 @@ export class EventHub {
       throw new RpcError('P2P_RPC_TOO_MANY_HOPS', message, { topic })
     }
     const text = eventText(topic, data)
-    this.#published++
     const from = { nodeId: this.#nodeId, service }
     const event: PublishedEvent = { topic, from, ...cause, data: new RawJson(text) }
 
-    const scope = this.#needs.scopes?.of(service)
-    const { eventMethods = [] } = this.#needs.scopes?.tasksOf(service) ?? {}
-    const invoked = eventMethods.filter(({ pattern }) => matchesTopic(pattern, topic))
-    const allowed = invoked.filter(({ publishers }) => publishers?.includes(service) ?? true)
-    const queued = [...new Set(allowed.map(({ method }) => method))]
+    const queued = this.#invokedBy(service, topic)
+    this.distribute(event, this.#needs.scopes?.of(service), queued)
+    return queued.length === 0 ? CONFIRMED : this.#queue(event, queued)
+  }
+
+  /**
+   * Checks an event that is published only if its transaction commits, and counts it as a use of its methods.
+   * @throws {RpcError} P2P_RPC_INVALID_PARAMS
+   */
+  announce(service: string, topic: string, data: RawJson): void {
+    checkTopic(topic)
+    eventText(topic, data)
+
+    const methods = this.#invokedBy(service, topic)
+    if (methods.length > 0) this.#needs.onQueue?.(service, methods)
+  }
+
+  /** Gives an event to its subscriptions. Its publisher may run on another node. @see Publication */
+  distribute(event: PublishedEvent, scope: ProjectScope | undefined, queued: readonly string[]): void {
+    const { topic } = event
     const publication: Publication = { event, scope, queued }
+    this.#published++
 
     const balanced = new Set(this.#subscribers.balanced(topic, false))
     const elsewhere = this.#elsewhere(event, scope, balanced)
@@ -144,8 +159,10 @@ export class EventHub {
     for (const away of this.#subscribers.balanced(topic, true)) if (!served.has(away)) balanced.add(away)
     this.#deliver(publication, balanced)
     for (const [nodeId, services] of elsewhere) this.#send(nodeId, publication, services)
+  }
 
-    return queued.length === 0 ? CONFIRMED : this.#queue(event, queued)
+  #invokedBy(service: string, topic: string): string[] {
+    return invokedMethods(this.#needs.scopes?.tasksOf(service) ?? {}, service, topic)
   }
 
   #queue(event: PublishedEvent, methods: readonly string[]): Promise<void> {

@@ -1,3 +1,4 @@
+import type { TaskPlan } from '../../base/services/scope.ts'
 import { RpcError } from '../../base/errors.ts'
 
 /** Maximum length of a topic or a pattern. */
@@ -28,4 +29,11 @@ function invalidTopicError(kind: string, provided: string, expected: string): Rp
     'P2P_RPC_INVALID_PARAMS',
     `Invalid ${kind} "${provided.slice(0, LENGTH_MAX)}": expected ${expected}`,
   )
+}
+
+/** Returns the methods that a service's event invokes, each once. */
+export function invokedMethods({ eventMethods = [] }: TaskPlan, publisher: string, topic: string): string[] {
+  const matching = eventMethods.filter(({ pattern }) => matchesTopic(pattern, topic))
+  const allowed = matching.filter(({ publishers }) => publishers?.includes(publisher) ?? true)
+  return [...new Set(allowed.map(({ method }) => method))]
 }

@@ -17,7 +17,7 @@ export {
 export type { InputOf, OutputOf, Schema } from './schema.ts'
 export type { ServiceClient, ServiceTasks } from './service-client.ts'
 export { ServiceError } from './service-error.ts'
-export type { ServiceEvent, ServiceEvents, SubscribeOptions } from './service-events.ts'
+export type { PublishOptions, ServiceEvent, ServiceEvents, SubscribeOptions } from './service-events.ts'
 export type { ServiceMetrics } from './service-metrics.ts'
 export type { CallOptions, LaterOptions, ServiceProxy } from './service-proxy.ts'
 export type { ReceivedEvent, ServiceRuntime, SettingsChange } from './service-runtime.ts'

@@ -20,6 +20,11 @@ export interface SubscribeOptions<Data = unknown> {
   delivery?: 'balanced' | 'all'
 }
 
+export interface PublishOptions {
+  /** An open transaction in the project's PostgreSQL, as for `later`. The event is published only if that commits. Await the call before you commit. */
+  transaction?: object | undefined
+}
+
 /**
  * Publishes and subscribes to events within the service's environment. A subscription gets each event at most once: it is lost if the subscriber
  * exits, is unreachable or falls too far behind. If you cannot afford that, use a method with `on`.
@@ -33,7 +38,7 @@ export interface ServiceEvents<Event extends ServiceEvent = ServiceEvent> {
    * not await it, a failure is only logged
    * @throws {RpcError} P2P_RPC_INVALID_PARAMS if the topic or the data is invalid
    */
-  publish(topic: string, data?: unknown): Promise<void>
+  publish(topic: string, data?: unknown, options?: PublishOptions): Promise<void>
   /**
    * Calls `handler` for each matching event, one at a time. Errors thrown by the handler are logged.
    * @param pattern a topic, a topic prefix such as `orders.*`, or `*` for all topics

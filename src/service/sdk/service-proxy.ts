@@ -28,6 +28,11 @@ export interface LaterOptions extends Pick<CallOptions, 'subject' | 'signal'> {
   id?: string
   /** The method's tasks with the same key run one at a time, in the order in which they were queued. */
   key?: string
+  /**
+   * An open transaction in the project's PostgreSQL: a client of `pg`, or a transaction of Drizzle, Knex or Postgres.js. The task exists only
+   * if that commits. Await the call before you commit.
+   */
+  transaction?: object | undefined
 }
 
 /**

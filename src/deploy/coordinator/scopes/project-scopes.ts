@@ -68,9 +68,9 @@ export class ProjectScopes {
     const subscribers = this.#subscribers()
     const outside = this.#outsidePlan(subscribers)
 
-    const taskPlans = new Map(records.all().map(({ name }) => [name, places.planOf(name)]))
-    const holders = [...taskPlans].flatMap(([name, { taskDatabases = [], taskNodes = [] }]) =>
-      [...taskDatabases, ...taskNodes].map(({ nodeId }) => ({ nodeId, name })),
+    const taskPlans = new Map(records.all().map(({ name }) => [name, this.#taskPlanOf(name)]))
+    const holders = [...taskPlans].flatMap(([name, { taskDatabases = [], taskNodes = [], outboxes = [] }]) =>
+      [...taskDatabases, ...taskNodes, ...outboxes].map(({ nodeId }) => ({ nodeId, name })),
     )
     const heldByNode = Map.groupBy(holders, ({ nodeId }) => nodeId)
 
@@ -202,6 +202,11 @@ export class ProjectScopes {
   yieldedKeysOf(project: string): string[] {
     const { yieldedKeys = [], production } = this.#needs.records.get(project).scope ?? {}
     return yieldedKeys.filter((key) => this.isClusterName(key, { project, ...(production && { production }) }))
+  }
+
+  #taskPlanOf(project: string): TaskPlan & Pick<ProjectScope, 'outboxes'> {
+    const outboxes = this.places.outboxesOf(project, () => this.hasCallers(project))
+    return { ...this.places.planOf(project), ...(outboxes.length > 0 && { outboxes }) }
   }
 
   /** @param subscribers empty to leave out the methods that its events invoke */

@@ -1,7 +1,8 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../../base/cluster/member.ts'
 import { canHoldTasks, SHARED_TASK_DATABASE } from '../../../base/services/databases.ts'
-import type { TaskDatabase, TaskNode, TaskPlan } from '../../../base/services/scope.ts'
+import type { Outbox, TaskDatabase, TaskNode, TaskPlan } from '../../../base/services/scope.ts'
+import { usesMethods } from '../../../base/services/uses.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { isPreview } from '../../plan/plan-node.ts'
 import type { DesiredState } from '../desired-state.ts'
@@ -113,6 +114,22 @@ export class TaskPlaces {
     const deployments = [...upcoming, ...unorderedPlansOf(project, state.plans()).map((plan) => deploymentOf(plan))]
     const chosen = this.choiceOf(project)
     return !deployments.some(isPreview) && !deployments.find(({ service }) => service === chosen)?.database?.copies
+  }
+
+  /** Lists the databases whose transactions can queue a project's tasks. @param hasCallers whether it has a service that can queue some */
+  outboxesOf(project: string, hasCallers: () => boolean): Outbox[] {
+    const { state, records } = this.#needs
+    const plans = this.#deployedDatabases(project).flatMap((service) => state.plan(service) ?? [])
+    if (plans.length === 0 || !(this.storedOf(project) ?? this.isClusterUpgraded())) return []
+
+    // A program that is being deployed may call the SQL function as soon as it starts.
+    const [revision] = records.revisions(project)
+    const upcoming = revision?.state === 'running' ? revision.deployments : []
+    const deployed = unorderedPlansOf(project, state.plans()).map((plan) => deploymentOf(plan))
+    const isNeeded = [...upcoming, ...deployed].some(usesMethods)
+    if (!isNeeded && !hasCallers()) return []
+
+    return plans.map((plan) => ({ service: plan.service, nodeId: primaryOf(plan), ...(isNeeded && { isNeeded }) }))
   }
 
   /** Whether a node understands every {@link TaskPlan}. One that is unknown gets no plan. */

@@ -15,12 +15,14 @@ import { KEEP_CALL } from '../create-proxy.ts'
 import type { Router } from '../routing/router.ts'
 import type { UnreadCaller } from '../rpc-endpoint.ts'
 import { USE_TASK } from '../task-client.ts'
+import { JOIN_TRANSACTION } from '../transaction.ts'
 import { isSibling, serviceOf, type ServiceScopes } from './service-scopes.ts'
 
 /** Interval at which a call looks again for a method that a deploy may be about to add. */
 const NEW_METHOD_RETRY_MS = 100
 /** For this long after it has started, a node may not have heard of the other nodes' services yet. */
 const JOIN_MS_MAX = 30_000
+const QUEUE_METHODS: ReadonlySet<string> = new Set([KEEP_CALL, USE_TASK, JOIN_TRANSACTION])
 
 /** Runs calls that come from the processes of local services. */
 export interface OwnCaller {
@@ -91,7 +93,7 @@ export class ScopedCaller implements Caller, OwnCaller, UnreadCaller {
     const caller = request.caller.kind === 'node' ? request.caller.service : undefined
 
     // The queue decides which tasks a service may queue and reach.
-    const isForQueue = call.target === 'local' && (call.method === KEEP_CALL || call.method === USE_TASK)
+    const isForQueue = call.target === 'local' && QUEUE_METHODS.has(call.method)
     if (caller === undefined || isForQueue) {
       router.start(call, reply)
       return

@@ -135,7 +135,8 @@ export function partyIn(scope: ProjectScope | undefined, service: string, stated
   return { service, scope: project === undefined ? undefined : { project } }
 }
 
-function resolveMethod(scope: ProjectScope, method: string): string {
+/** Like {@link resolveService}, for `service/method`. */
+export function resolveMethod(scope: ProjectScope, method: string): string {
   const name = serviceOf(method)
   const service = resolveService(scope, name)
   return service === name ? method : service + method.slice(name.length)

@@ -50,6 +50,22 @@ test('a project uses its PostgreSQL without a key, but only if a service can que
   assert.deepEqual(placesOf(shop), ['shop-db'])
 })
 
+test('the node of each PostgreSQL drains its outbox, once every node is upgraded', async (t) => {
+  const shop = await startShop(t, ['w2'])
+  const outboxesOn = (nodeId: string) => shop.cluster.agent(nodeId).plan()?.scopes?.[0]?.outboxes ?? []
+  await deploy(shop, { main: DB, stats: DB })
+  assert.deepEqual(outboxesOn('w1'), [])
+
+  shop.cluster.members.outdated.clear()
+  await shop.cluster.killWorker('w2')
+  await shop.cluster.startWorker('w2', shop.cluster.members.get('w1')?.record.labels)
+  await shop.cluster.pass(10_000)
+
+  const outboxes = outboxesOn('w1')
+  assert.deepEqual(outboxes.map(({ service }) => service).sort(), ['shop-main', 'shop-stats'])
+  for (const { nodeId = '' } of outboxes) assert.deepEqual(outboxesOn(nodeId), outboxes)
+})
+
 test('a guess among several databases is announced, and stays when the file changes', async (t) => {
   const shop = await startShop(t)
   const plan = await shop.cluster.awaited(shop.leader.projects.plan(withOrders(shop, { main: DB, stats: DB })))

@@ -1,6 +1,7 @@
 -- Prints a digest of one database's schema, and how many rows of each table have been written. It reads and locks none of the apps' tables.
 WITH namespaces AS (
-  SELECT * FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'
+  -- The node maintains the schema p2p.
+  SELECT * FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$|p2p$)'
 ), relations AS (
   SELECT * FROM pg_class WHERE relnamespace IN (SELECT oid FROM namespaces)
 ), objects (definition) AS (

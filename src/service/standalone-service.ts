@@ -7,9 +7,10 @@ import type { ProjectScope } from '../base/services/scope.ts'
 import type { Clock } from '../base/time.ts'
 import { createServiceProxy, KEEP_CALL } from './calls/create-proxy.ts'
 import { USE_TASK } from './calls/task-client.ts'
+import { JOIN_TRANSACTION } from './calls/transaction.ts'
 import type { Caller, ServiceDescription, ServiceMetricsSnapshot } from './definition/descriptor.ts'
 import { EventHub } from './events/event-hub.ts'
-import { causeOf } from './events/event-cause.ts'
+import { causeOf, handleFor, type InheritedCause } from './events/event-cause.ts'
 import type { PublishedEvent } from './events/subscribers.ts'
 import { resolveService } from './calls/scopes/service-scopes.ts'
 import { InlineEvents } from './events/inline-events.ts'
@@ -42,9 +43,11 @@ export interface StandaloneCall {
 
 /** The queue that the services of one test share. */
 export interface StandaloneTasks {
-  /** Handles `later` and `service.tasks`. @param call to the built-in service `system` */
+  /** Handles `later`, `service.tasks` and the option `transaction`. @param call to the built-in service `system` */
   serve(call: StandaloneCall): Promise<unknown>
   queueEvent(event: PublishedEvent, methods: readonly string[]): Promise<void>
+  /** Queues and publishes what has joined the transactions that have committed. */
+  applyCommitted(): Promise<void>
 }
 
 export interface StandaloneServiceNeeds extends Pick<TaskHostNeeds, 'whenOvertaken'> {
@@ -215,6 +218,11 @@ export class StandaloneService {
     return this.#hub.publish(sibling, topic, data, causeOf(this.#needs.random))
   }
 
+  /** Publishes an event whose transaction has committed. */
+  publishCommitted(topic: string, data: unknown, cause: InheritedCause): Promise<void> {
+    return handleFor(cause, () => this.#ownEvents(this.name).publish(topic, data))
+  }
+
   /** Runs a sibling's call. As on a node, it waits until the service has started. */
   async serve({ method, params, request, target }: StandaloneCall): Promise<unknown> {
     await this.start()
@@ -249,7 +257,7 @@ export class StandaloneService {
     const sent = new RawJson(textOf(method, params ?? {}))
     const slash = method.indexOf('/')
     const service = resolveService(this.#options.project?.scope, method.slice(0, slash))
-    const tasks = method === KEEP_CALL || method === USE_TASK ? this.#needs.tasks : undefined
+    const tasks = [KEEP_CALL, USE_TASK, JOIN_TRANSACTION].includes(method) ? this.#needs.tasks : undefined
     if (tasks || service !== this.name) {
       const call = { service, method: method.slice(slash + 1), params: readResult(method, sent), target, request }
       return this.#received(method, await (tasks ? tasks.serve(call) : this.#answered(method, call)))
@@ -264,7 +272,7 @@ export class StandaloneService {
     if (request.signal?.aborted) giveUp()
     request.signal?.addEventListener('abort', giveUp, { once: true })
     invocation.whenEnded(() => request.signal?.removeEventListener('abort', giveUp))
-    return this.#received(method, await invocation.result)
+    return this.#received(method, await invocation.result.finally(() => this.#needs.tasks?.applyCommitted()))
   }
 
   /** Gets the response from another service within the call's deadline. */

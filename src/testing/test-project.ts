@@ -10,7 +10,7 @@ import {
 } from './test-service.ts'
 
 export interface TestProjectOptions<Key extends string = string>
-  extends Pick<TestServiceOptions, 'services' | 'clock' | 'ioWaitMs'> {
+  extends Pick<TestServiceOptions, 'services' | 'clock' | 'ioWaitMs' | 'postgres'> {
   /** The project's name, for code that uses full names such as `shop-stock`. @default `test` */
   name?: string
   /** The settings of each service, by its key. */

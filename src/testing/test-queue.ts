@@ -9,6 +9,8 @@ import {
   type AttemptHost,
   defineService,
   InstanceTasks,
+  JOIN_TRANSACTION,
+  type JoinedTransaction,
   KEEP_CALL,
   resolveService,
   type ServiceDefinition,
@@ -20,12 +22,13 @@ import {
   type StandaloneTasks,
   type TaskTargets,
 } from '../service/index.ts'
-import { NodeTasks, serviceMethods } from '../tasks/index.ts'
+import { type AppConnection, NodeTasks, QUEUED_CALL, serviceMethods, storeCommitted } from '../tasks/index.ts'
 import { memoryTaskDisk } from './memory-task-disk.ts'
 import { SimulatedClock } from './simulated-clock.ts'
 import { SimulatedRandom } from './simulated-random.ts'
 import { loggerInto, principalOf, TEST_MEMBERSHIP, TEST_NODE } from './test-node.ts'
 import { stubService, type Stubs } from './test-stubs.ts'
+import { TestTransactions } from './test-transactions.ts'
 import { UnseenFailures } from './unseen-failures.ts'
 import { WatchedAttempts } from './watched-attempts.ts'
 
@@ -37,6 +40,7 @@ export interface TestQueueOptions {
   clock?: Clock
   services?: Stubs
   ioWaitMs?: number
+  postgres?: string | undefined
 }
 
 /** A service under test, with the lists that its test reads. */
@@ -55,6 +59,9 @@ interface QueuedCall {
   key?: string
 }
 
+/** The parameters of {@link JOIN_TRANSACTION}. */
+type Joining = { connection: AppConnection } & ({ task: unknown } | { event: { topic: string; data: string } })
+
 /** Runs the tasks of one test's services, with a node's own queue and runner and a store in memory. */
 export class TestQueue {
   readonly node: NodeTasks
@@ -69,6 +76,7 @@ export class TestQueue {
   readonly #stubServices = new Map<string, StandaloneService>()
   readonly #changes = new Listeners()
   readonly #attempts: WatchedAttempts
+  readonly #transactions: TestTransactions
   readonly #log: Logger
   readonly #system: StandaloneService
   readonly #releaseClock: (() => void) | undefined
@@ -79,6 +87,7 @@ export class TestQueue {
     this.isClockSimulated = isClockSimulated
     this.#stubs = services
     this.#scope = scope
+    this.#transactions = new TestTransactions(options.postgres)
     this.#log = loggerInto('WARNING', (line) => this.#record(line))
     this.#attempts = new WatchedAttempts(this.#host(), { ioWaitMs, isClockSimulated })
     this.#releaseClock = isClockSimulated ? given.waitForWork(this.#attempts) : undefined
@@ -124,12 +133,23 @@ export class TestQueue {
 
   /** Resolves when no task is working. */
   async settled(): Promise<void> {
+    await this.applyCommitted()
     if (this.node.queues.disk) await this.#attempts.settled()
+  }
+
+  /** Queues and publishes what has joined the transactions that have committed. */
+  async applyCommitted(): Promise<void> {
+    for (const onCommit of await this.#transactions.takeCommitted()) await onCommit()
   }
 
   tasksOf(service: () => StandaloneService): StandaloneTasks {
     return {
-      serve: (call) => (`system/${call.method}` === KEEP_CALL ? this.#queue(service(), call) : this.#use(call)),
+      serve: (call) => {
+        const method = `system/${call.method}`
+        if (method === JOIN_TRANSACTION) return this.#join(service(), call)
+        return method === KEEP_CALL ? this.#queue(service(), call) : this.#use(call)
+      },
+      applyCommitted: () => this.applyCommitted(),
       queueEvent: (event, methods) => this.#change(() => this.node.queueEvent(event, methods)),
     }
   }
@@ -145,6 +165,7 @@ export class TestQueue {
     this.#attempts.close()
     await Promise.all([this.#system, ...this.#stubServices.values()].map((own) => own.stop()))
     await this.node.close()
+    await this.#transactions.close()
   }
 
   /** @throws {RpcError} P2P_RPC_NO_INSTANCE */
@@ -157,7 +178,30 @@ export class TestQueue {
     return this.#stopped.size === this.#members.size
   }
 
-  #queue(from: StandaloneService, call: StandaloneCall): Promise<unknown> {
+  async #join(from: StandaloneService, call: StandaloneCall): Promise<JoinedTransaction> {
+    const joining = call.params as Joining
+    const { subject, traceId, hops = 0 } = call.request
+    if ('event' in joining) {
+      const { topic, data } = joining.event
+      const publish = (): Promise<void> => from.publishCommitted(topic, JSON.parse(data), { subject, traceId, hops })
+      return this.#transactions.join(joining.connection, publish)
+    }
+
+    const { newTasks } = this.node
+    const { method, params, delay_ms: delayMs, id: name, key } = QUEUED_CALL.parse(joining.task)
+    const request = { method, service: from.name, name, key, subject, traceId }
+    const task = newTasks.make(request, JSON.stringify(params), delayMs)
+    const store = async (): Promise<object> => {
+      await storeCommitted({ store: (tasks) => newTasks.store(from.name, tasks) }, [task])
+      return { task: task.id }
+    }
+
+    const queue = (): Promise<unknown> => this.#queue(from, { ...call, params: joining.task }, store)
+    return { ...(await this.#transactions.join(joining.connection, queue)), task: task.id }
+  }
+
+  /** @param store set for a task that has been made already */
+  #queue(from: StandaloneService, call: StandaloneCall, store?: () => Promise<object>): Promise<unknown> {
     const { method: written, params = {}, delay_ms: delayMs = 0, ...names } = call.params as QueuedCall
     const { caller, subject } = call.request
     const name = {
@@ -178,13 +222,15 @@ export class TestQueue {
     return this.#change(async () => {
       if (!this.#members.has(name.service)) await this.#startStub(name)
 
-      const queued = await this.#system.serve({ ...call, request: { ...call.request, ...forUser } })
+      const queued = await (store?.() ?? this.#system.serve({ ...call, request: { ...call.request, ...forUser } }))
       Object.assign(later, queued)
       return queued
     })
   }
 
   async #use(call: StandaloneCall): Promise<unknown> {
+    await this.applyCommitted()
+
     const { action } = call.params as { action: string }
     if (action === 'signal' || action === 'cancel') return this.#change(() => this.#system.serve(call))
     this.requireOpen()
@@ -222,7 +268,13 @@ export class TestQueue {
 
   #host(): AttemptHost {
     return {
-      run: async (attempt) => this.#runnerOf(attempt.method)?.attempts.run(attempt) ?? { type: 'returned' },
+      run: async (attempt) => {
+        const end = await this.#runnerOf(attempt.method)?.attempts.run(attempt)
+        await this.applyCommitted().catch((error: unknown) =>
+          this.#log.error('Failed to apply a transaction', { error }),
+        )
+        return end ?? { type: 'returned' }
+      },
       interrupt: (...interruption) => {
         for (const { attempts } of [...this.members(), ...this.#stubServices.values()])
           attempts.interrupt(...interruption)

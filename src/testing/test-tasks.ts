@@ -47,6 +47,7 @@ export function testTasksOf(queue: TestQueue, service: StandaloneService): TestT
     },
     async list({ method, state } = {}) {
       queue.requireOpen()
+      await queue.applyCommitted()
       const stored = await queue.node.queues.existing(undefined)
       if (!stored) return []
 

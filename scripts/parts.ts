@@ -106,6 +106,9 @@ export const GARAGE = join(GARAGE_FOLDER, 'bin/garage')
 /** An earlier version, whose buckets the pinned one must open. */
 export const OLD_GARAGE = join(condaFolder('garage'), 'bin/garage')
 
+/** The libraries whose transactions a task can join: those of npm in `node_modules`, and Python's in `wheels`. */
+export const SQL_CLIENTS = join(PARTS_DIRECTORY, 'sql-clients')
+
 /** The AWS SDK for JavaScript in `node_modules`, and boto3 and django-storages in `python`. */
 export const S3_CLIENTS = join(PARTS_DIRECTORY, 's3-clients')
 
@@ -739,6 +742,14 @@ export const PARTS: readonly Part[] = [
     build: fetchS3Clients,
   },
   {
+    name: 'sql clients',
+    tier: 'listed',
+    usedBy: 'tasks in transactions',
+    isThere: () => existsSync(SQL_CLIENTS),
+    debianPackages: ['python3-pip'],
+    build: fetchSqlClients,
+  },
+  {
     name: 'django wheels',
     tier: 'listed',
     usedBy: 'the Django project and the guides',
@@ -868,6 +879,15 @@ function fetchS3Clients(): void {
     /usr/bin/python3 -m pip install --quiet --no-compile --target python boto3 django-storages`
   const { status } = spawnSync('sh', ['-ec', script], { cwd: partial, stdio: ['ignore', 'ignore', 'inherit'] })
   if (status === 0) renameSync(partial, S3_CLIENTS)
+}
+
+function fetchSqlClients(): void {
+  const partial = `${SQL_CLIENTS}.partial`
+  mkdirSync(partial, { recursive: true })
+  const script = `npm install --prefix . --no-audit --no-fund --ignore-scripts --loglevel=error pg postgres knex drizzle-orm
+    /usr/bin/python3 -m pip download --quiet --dest wheels 'psycopg[binary]' psycopg2-binary asyncpg 'sqlalchemy[asyncio]' django`
+  const { status } = spawnSync('sh', ['-ec', script], { cwd: partial, stdio: ['ignore', 'ignore', 'inherit'] })
+  if (status === 0) renameSync(partial, SQL_CLIENTS)
 }
 
 /** Cargo installs the program only when it is complete. A debug build would abort on overflows that the image's build ignores. */

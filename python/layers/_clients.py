@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Coroutine, Generator, Mapp
 from typing import Any, Callable, Literal, NamedTuple
 
 from ._link import CURRENT_CALL, Call, Link, Message
+from ._transaction import Transaction, is_in_event_loop
 from ._values import BadValue, to_json
 
 
@@ -28,6 +29,7 @@ class Proxy:
         self._link = link
         self._bound_call = call
         self._options = options or {}
+        self._transaction: Any = None
 
     def __call__(
         self,
@@ -38,11 +40,12 @@ class Proxy:
         id: str | None = None,
         key: str | None = None,
         subject: Mapping[str, Any] | None = None,
+        transaction: Any = None,
         call: Call | None = None,
     ) -> Proxy:
         """Returns a proxy with these options. Times are in seconds.
 
-        `timeout` and `retries` are only for calls, and `delay`, `id` and `key` are only for tasks.
+        `timeout` and `retries` are only for calls, and `delay`, `id`, `key` and `transaction` are only for tasks.
 
         With `call=current_call()`, the proxy stays part of that call in a function that another task or thread runs.
         """
@@ -59,7 +62,9 @@ class Proxy:
                 raise TypeError(f"{name} must be a string. Write {name}=str(...)")
 
         given = {name: it for name, it in options.items() if it is not None}
-        return Proxy(self._link, {**self._options, **to_json(given)}, call or self._bound_call)
+        proxy = Proxy(self._link, {**self._options, **to_json(given)}, call or self._bound_call)
+        proxy._transaction = self._transaction if transaction is None else transaction
+        return proxy
 
     def __getitem__(self, service: str) -> Route:
         return Route(self, (service,))
@@ -97,7 +102,12 @@ class Route:
 
         # Whichever task awaits the coroutine, it belongs to the call that has created it.
         call = self._proxy._bound_call or CURRENT_CALL.get()
-        return self._proxy._call(self._path, _sendable(params, "", f"Cannot call {name}"), call)
+        sendable = _sendable(params, "", f"Cannot call {name}")
+        if self._proxy._transaction is None:
+            return self._proxy._call(self._path, sendable, call)
+
+        transaction = Transaction(self._proxy._transaction, f"Cannot call {name}", self._proxy._link, call)
+        return transaction.queue(self._path, sendable, self._proxy._options)
 
 
 class Tasks:
@@ -173,12 +183,24 @@ class Events:
         #: The subscriptions that must succeed for the service to start. None once it has started.
         self._starting: list[Confirmation] | None = []
 
-    def publish(self, topic: str, data: Any = None, *, call: Call | None = None) -> Coroutine[Any, Any, None]:
+    def publish(
+        self, topic: str, data: Any = None, *, transaction: Any = None, call: Call | None = None
+    ) -> Coroutine[Any, Any, None]:
         """Publishes immediately. Await the result to know that the node has accepted the event.
 
         The event is part of `call`, by default the current call.
+
+        With `transaction`, it is published only if that commits. An `async` function must then await the result.
         """
         sendable = _sendable(data, "data", f"Cannot publish {topic}")
+        if transaction is not None:
+            joined = Transaction(transaction, f"Cannot publish {topic}", self._link, call or CURRENT_CALL.get())
+            if is_in_event_loop():
+                return joined.publish(topic, sendable)
+
+            asyncio.run(joined.publish(topic, sendable))
+            return Confirmation(None)
+
         return self._request({"type": "publish", "topic": topic, "data": sendable}, call or CURRENT_CALL.get())
 
     def subscribe(

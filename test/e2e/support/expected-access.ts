@@ -595,7 +595,15 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
   ],
   ['upgrade nodes', ADMINS, ['upgrades/plan', 'upgrades/begin']],
 
-  ['queue or use a task', ['service'], ['system/keep_call', ['system/use_task', { action: 'get', task: 'x' }]]],
+  [
+    'queue or use a task',
+    ['service'],
+    [
+      'system/keep_call',
+      ['system/use_task', { action: 'get', task: 'x' }],
+      ['system/join_transaction', { connection: { transaction: '1', database: 'x' } }],
+    ],
+  ],
   ['open a channel', ['worker'], ['POST /p2p/v1/channel']],
   ["report a node's own logs and metrics", ['worker'], ['log_collector/add_logs', 'metrics_dashboard/report_metrics']],
   [
@@ -607,6 +615,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
       ['log_collector/get_flows', {}],
       ['system/take_tasks', { tasks: [] }],
       ['system/ask_task_store', {}],
+      ['system/ask_outbox', { database: 'x' }],
       'system/run_tasks',
       'system/report_tasks',
       ['system/manage_tasks', { action: 'find', task: 'x' }],

@@ -97,14 +97,14 @@ export {
   bytesInMessage,
   bytesOfEntry,
   DELAY_MS_MAX,
-  type HistoryEntry,
+  type TaskEntry,
   STEP_NAME_CHARACTERS_MAX,
   TASK_BYTES_MAX,
   type TaskError,
   type TaskWait,
   VALUE_BYTES_MAX,
 } from './tasks/attempt.ts'
-export { ATTEMPT_END, HISTORY_ENTRY, PROGRESS, RETRY_POLICY, TASK_ERROR, TASK_WAITS } from './tasks/attempt-schemas.ts'
+export { ATTEMPT_END, HISTORY_ENTRY, PROGRESS, RETRY_POLICY, TASK_WAITS } from './tasks/attempt-schemas.ts'
 export { InstanceTasks } from './tasks/instance-tasks.ts'
 export type { TaskTargets } from './tasks/task-targets.ts'
 export { storedText, storedValue } from './tasks/task-value.ts'

@@ -19,7 +19,7 @@ import { TaskRunner, type TaskRunnerNeeds } from './runner/task-runner.ts'
 import { StoreRequests, type StoreRequestsNeeds } from './store-requests.ts'
 import { TaskAdmission } from './task-admission.ts'
 import { TaskFinder } from './task-finder.ts'
-import { namedId, type NewTask, type Task, type TaskRequest } from './task.ts'
+import { namedId, type NewTask, type QueuedTask, type TaskRequest } from './task.ts'
 
 /** No task starts while a batch is on its way, so a move gives up early. */
 const MOVE_BATCH_MS_MAX = 10_000
@@ -173,7 +173,7 @@ export class NodeTasks implements Component {
 
   /** Deletes the tasks that a deleted project has queued, and those that wait for it. @returns their number */
   async erase({ services, successorId }: TaskErasure, signal: AbortSignal): Promise<number> {
-    const isObsolete = ({ request, origin }: Task): boolean => {
+    const isObsolete = ({ request, origin }: QueuedTask): boolean => {
       if (successorId === undefined || !request) return true
       if (services.includes(origin)) return request.projectId !== successorId
       return request.targetId !== undefined && request.targetId !== successorId

@@ -31,7 +31,7 @@ export const STORE_REQUEST = z.object({
   /** With `use`: whether to look in all of the node's stores. */
   isAnywhere: z.boolean().optional(),
 })
-export type StoreRequest = z.infer<typeof STORE_REQUEST>
+export type TaskStoreRequest = z.infer<typeof STORE_REQUEST>
 
 /** A failure is a result, so that it keeps its code, and does not open the circuit breaker for the node's other stores. */
 type StoreAnswer = { value: unknown } | { failure: { code: ErrorCode; message: string; details: ErrorDetails } }
@@ -83,7 +83,7 @@ export class StoreRequests {
   }
 
   /** Handles another node's request. */
-  async serve(request: StoreRequest): Promise<StoreAnswer> {
+  async serve(request: TaskStoreRequest): Promise<StoreAnswer> {
     const { database, add, use } = request
     try {
       // A built-in service has more rights on a coordinator than on the sender.
@@ -112,7 +112,7 @@ export class StoreRequests {
     return this.#needs.calls.call(method, params, context, nodeId)
   }
 
-  async #ask(nodeId: NodeId, request: StoreRequest, limit: RequestLimit): Promise<unknown> {
+  async #ask(nodeId: NodeId, request: TaskStoreRequest, limit: RequestLimit): Promise<unknown> {
     if (this.isOlder(nodeId)) throw new StorageError('P2P_STORAGE_UNAVAILABLE', `${nodeId} has not been upgraded yet`)
 
     const answer = (await this.call(nodeId, 'system/ask_task_store', request, limit)) as StoreAnswer
@@ -131,7 +131,7 @@ export class StoreRequests {
   }
 
   /** A store that cannot be used counts only if no other has the task. */
-  async #useHere({ database, isAnywhere }: StoreRequest, use: TaskUse): Promise<UsedTask | null> {
+  async #useHere({ database, isAnywhere }: TaskStoreRequest, use: TaskUse): Promise<UsedTask | null> {
     const { clock, queues } = this.#needs
     const stores = isAnywhere ? [undefined, ...queues.databases().map(({ service }) => service)] : [database]
 

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 import type { NodeId, Subject } from '../base/cluster/identity.ts'
-import type { HistoryEntry, TaskError, TaskWait } from '../service/index.ts'
+import type { TaskEntry, TaskError, TaskWait } from '../service/index.ts'
 
 /** The call that a task makes, without its parameters. It never changes. */
 export interface TaskRequest {
@@ -70,10 +70,10 @@ export interface TaskStatus {
   /** Set if it is to be cancelled as soon as its attempt has ended. */
   isCancelled?: boolean | undefined
   /** Set while it is suspected of crashing its process. */
-  suspicion?: Suspicion | undefined
+  suspicion?: CrashSuspicion | undefined
 }
 
-export interface Suspicion {
+export interface CrashSuspicion {
   /** The most tasks that may run in its process, including itself. */
   groupSize: number
   /** The number of crashes that it was running in, and of those in which it was the only task. */
@@ -82,7 +82,7 @@ export interface Suspicion {
 }
 
 /** A task as its queue has it in memory. */
-export interface Task {
+export interface QueuedTask {
   readonly id: string
   /** Its position in the order of arrival. It is derived from the time, so that it stays valid in another store. */
   readonly seq: number
@@ -127,7 +127,7 @@ export interface TaskPast {
   state: StoredState
   status: TaskStatus
   result?: string | undefined
-  history: HistoryEntry[]
+  history: TaskEntry[]
 }
 
 /** Returns the service whose project a task belongs to. */

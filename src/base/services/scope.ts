@@ -61,7 +61,7 @@ export interface TaskNode {
 }
 
 /** A PostgreSQL service whose transactions can queue a project's tasks. */
-export interface Outbox {
+export interface TaskOutbox {
   service: string
   /** The node that moves those tasks to the project's queue: that of the primary. Absent while there is none. */
   nodeId?: NodeId | undefined
@@ -96,7 +96,7 @@ export interface ProjectScope extends ServiceScope, TaskPlan {
   /** Its services that a deploy is about to change. */
   changing?: readonly string[]
   /** Absent if it has no PostgreSQL, or no service that can queue tasks. */
-  outboxes?: readonly Outbox[]
+  outboxes?: readonly TaskOutbox[]
 }
 
 /** One end of a message. A service outside projects has no scope. */

@@ -12,7 +12,7 @@ import type { MethodCall, MethodOptions } from '../sdk/method.ts'
 import type { ServiceProxy } from '../sdk/service-proxy.ts'
 import type { ServiceRuntime, SettingsChange } from '../sdk/service-runtime.ts'
 import type { WebHandlers } from '../sdk/web-call.ts'
-import { untilSuspended } from '../tasks/task-context.ts'
+import { untilSuspended } from '../tasks/task-replay.ts'
 
 /** A method as its author wrote it. */
 export interface LoadedMethod {

@@ -1,5 +1,6 @@
 import type { BaseService } from './base-service.ts'
 import type { ServiceDefinition } from './define-service.ts'
+import type { Received, Sent } from './json-types.ts'
 import type { InputOf, OutputOf, Schema } from './schema.ts'
 import type { CallOptions, LaterOptions } from './service-proxy.ts'
 
@@ -7,26 +8,6 @@ import type { CallOptions, LaterOptions } from './service-proxy.ts'
 type Arguments<Params> = object extends Params
   ? [params?: Params, options?: CallOptions]
   : [params: Params, options?: CallOptions]
-
-type Plain = string | number | boolean | bigint | symbol | null | undefined
-type Collection = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
-type NotChanged = Plain | ((...args: never) => unknown)
-
-/** The type of `T` after a JSON round trip: a Date becomes a string, and a Map or Set becomes an empty object. */
-export type Received<T> = T extends NotChanged
-  ? T
-  : T extends Date
-    ? string
-    : T extends Collection
-      ? Record<string, never>
-      : { [Key in keyof T]: Received<T[Key]> }
-
-/** The values that can be sent for `T` as JSON: a Date may also be passed as a string. */
-type Sent<T> = T extends NotChanged | Collection
-  ? T
-  : T extends Date
-    ? Date | string
-    : { [Key in keyof T]: Sent<T[Key]> }
 
 type SchemaIn<Method, Key extends 'params' | 'result' | 'item'> = Method extends { [K in Key]?: infer LookupResult }
   ? Extract<LookupResult, Schema>

@@ -1,4 +1,4 @@
-import type { Received } from './service-client.ts'
+import type { Received } from './json-types.ts'
 import type { CallOptions } from './service-proxy.ts'
 
 /** What a task is doing. `dead` means that it has failed too often, and waits for a user to retry or drop it. */

@@ -17,7 +17,7 @@ export const RETRY_POLICY = z.strictObject({
   except: z.array(TEXT).max(RETRY_LIMITS.entries).readonly().exactOptional(),
 })
 
-export const TASK_ERROR = z.object({
+const TASK_ERROR = z.object({
   name: TEXT,
   message: TEXT,
   code: TEXT.optional(),

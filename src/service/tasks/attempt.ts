@@ -24,7 +24,7 @@ export interface TaskError {
 }
 
 /** An entry of a task's history. `wait` is the end of a `waitFor`, and `attempt` is one that failed or was interrupted. */
-export interface HistoryEntry {
+export interface TaskEntry {
   kind: 'step' | 'sleep' | 'wait' | 'signal' | 'attempt'
   name: string
   /** In Unix milliseconds. */
@@ -52,7 +52,7 @@ export interface AttemptStart {
   task: string
   attempt: number
   params: string
-  history: readonly HistoryEntry[]
+  history: readonly TaskEntry[]
   waits: readonly TaskWait[]
   /** The time on the queue's clock, which decides whether a wait is over. */
   nowMs: number
@@ -75,14 +75,14 @@ export type AttemptEnd =
 /** How a running attempt reports to its queue. */
 export interface AttemptLink {
   /** Resolves when the entry is durable. Rejects if the queue no longer wants this attempt. */
-  save(entry: HistoryEntry): Promise<void>
+  save(entry: TaskEntry): Promise<void>
   progress(value: string): Promise<void>
   /** Called when the method's `timeoutMs` has passed, although the handler goes on. */
   timedOut(): void
 }
 
 /** `abort` aborts the attempt's signal. `hand-over` lets it go on until its next step. */
-export type Interruption = 'abort' | 'hand-over'
+export type AttemptInterruption = 'abort' | 'hand-over'
 
 export interface Attempt {
   /** The method's current name, as `service/method`. */
@@ -97,7 +97,7 @@ export interface Attempt {
 export interface AttemptHost {
   /** Resolves only when the handler no longer runs. Never rejects. */
   run(attempt: Attempt): Promise<AttemptEnd>
-  interrupt(task: string, interruption: Interruption): void
+  interrupt(task: string, interruption: AttemptInterruption): void
 }
 
 /** Returns the size that a JSON text adds to a message, where it is a string. */
@@ -106,6 +106,6 @@ export function bytesInMessage(text: string): number {
 }
 
 /** Returns the size that an entry adds to its task. */
-export function bytesOfEntry({ name, value = '', error }: HistoryEntry): number {
+export function bytesOfEntry({ name, value = '', error }: TaskEntry): number {
   return 100 + name.length * 3 + bytesInMessage(value) + (error ? JSON.stringify(error).length : 0)
 }

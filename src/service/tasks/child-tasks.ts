@@ -8,7 +8,7 @@ import {
   type RpcConnection,
   type ServedCall,
 } from '../../rpc/index.ts'
-import type { Attempt, AttemptHost, AttemptLink, Interruption } from './attempt.ts'
+import type { Attempt, AttemptHost, AttemptLink, AttemptInterruption } from './attempt.ts'
 import { INTERRUPT_METHOD, LINK_TIMEOUT_MS, REPORT_METHOD, RUN_METHOD } from './task-methods.ts'
 
 const SERVED: ServedCall = { cancel: () => {} }
@@ -34,7 +34,7 @@ export class ChildTasks {
 
     const host = this.#needs.host()
     if (method === INTERRUPT_METHOD) {
-      const { task, interruption } = readResult(method, params) as { task: string; interruption: Interruption }
+      const { task, interruption } = readResult(method, params) as { task: string; interruption: AttemptInterruption }
       host?.interrupt(task, interruption)
       reply.resolve(null)
     } else if (host) {

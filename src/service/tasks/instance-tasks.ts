@@ -1,7 +1,7 @@
 import { Listeners } from '../../base/async/listeners.ts'
 import type { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { Clock, Timer } from '../../base/time.ts'
-import type { Attempt, AttemptEnd, AttemptHost, HistoryEntry, Interruption } from './attempt.ts'
+import type { Attempt, AttemptEnd, AttemptHost, TaskEntry, AttemptInterruption } from './attempt.ts'
 
 /** How long a handler may go on after its timeout has aborted its signal. After that, only the end of its process can end the attempt. */
 export const STUCK_AFTER_MS = 5 * 60_000
@@ -55,7 +55,7 @@ export class InstanceTasks {
     const running: Running = Promise.withResolvers<AttemptEnd>()
     const { mask } = this.#needs
     const { progress } = attempt.link
-    const save = (entry: HistoryEntry): Promise<void> =>
+    const save = (entry: TaskEntry): Promise<void> =>
       attempt.link.save(entry.error && mask ? { ...entry, error: mask.fields({ ...entry.error }) } : entry)
     const timedOut = (): void => {
       running.stuckTimer ??= this.#needs.clock.after(STUCK_AFTER_MS, () => this.#giveUp(attempt, running))
@@ -67,7 +67,7 @@ export class InstanceTasks {
     return running.promise
   }
 
-  interrupt(task: string, interruption: Interruption): void {
+  interrupt(task: string, interruption: AttemptInterruption): void {
     this.#needs.host.interrupt(task, interruption)
   }
 

@@ -3,7 +3,7 @@ import {
   type AttemptStart,
   bytesInMessage,
   bytesOfEntry,
-  type HistoryEntry,
+  type TaskEntry,
   STEP_NAME_CHARACTERS_MAX,
   STEPS_MAX,
   TASK_BYTES_MAX,
@@ -14,12 +14,12 @@ const SPLIT_IT = 'Split the work: let a task do one part, and queue another task
 
 /** A task's history as one attempt sees it. It knows which names the handler has used, and which signals it has taken. */
 export class SavedSteps {
-  readonly #saved = new Map<string, { entry: HistoryEntry; position: number }>()
+  readonly #saved = new Map<string, { entry: TaskEntry; position: number }>()
   /** The signals that no `waitFor` has taken yet, by name and in the order of their arrival. */
-  readonly #signals: Map<string, HistoryEntry[]>
+  readonly #signals: Map<string, TaskEntry[]>
   readonly #used = new Set<string>()
   readonly #waitCounts = new Map<string, number>()
-  readonly #history: readonly HistoryEntry[]
+  readonly #history: readonly TaskEntry[]
   #turns: { atMs: number; position: number; resolve: () => void }[] = []
   #bytes: number
 
@@ -39,7 +39,7 @@ export class SavedSteps {
    * @returns the name of its entry, and the entry if it is saved
    * @throws {RpcError} P2P_TASK_INVALID
    */
-  reach(kind: HistoryEntry['kind'], written: unknown): { name: string; saved: HistoryEntry | undefined } {
+  reach(kind: TaskEntry['kind'], written: unknown): { name: string; saved: TaskEntry | undefined } {
     if (typeof written !== 'string' || written === '' || written.length > STEP_NAME_CHARACTERS_MAX)
       throw misuseError(
         `The first argument of a step must be its name, with 1 to ${STEP_NAME_CHARACTERS_MAX} characters`,
@@ -61,12 +61,12 @@ export class SavedSteps {
     this.#used.delete(name)
   }
 
-  takeSignal(name: string): HistoryEntry | undefined {
+  takeSignal(name: string): TaskEntry | undefined {
     return this.#signals.get(name)?.shift()
   }
 
   /** Counts an entry that is about to be saved. @throws {RpcError} P2P_TASK_INVALID if the task would be too large */
-  count(entry: HistoryEntry): void {
+  count(entry: TaskEntry): void {
     this.#bytes += bytesOfEntry(entry)
     if (this.#bytes <= TASK_BYTES_MAX) return
 
@@ -80,7 +80,7 @@ export class SavedSteps {
   }
 
   /** Resolves for a wait that is over, but not saved yet. Of those that are reached together, the one that ended first resolves first. */
-  turnOf(endedMs: number, signal: HistoryEntry | undefined): Promise<void> {
+  turnOf(endedMs: number, signal: TaskEntry | undefined): Promise<void> {
     return this.#inOrder(endedMs, signal ? this.#history.indexOf(signal) : 0)
   }
 

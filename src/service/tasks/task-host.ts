@@ -9,8 +9,14 @@ import { CallerErrorMapper } from '../calls/dispatch/caller-error-mapper.ts'
 import type { LocalMethod, OwnMethod } from '../calls/dispatch/local-method.ts'
 import { Invocation } from '../calls/invocation.ts'
 import { checkedParams, namedParams, parsedParams, parsedResult } from '../definition/schema-check.ts'
-import { type Attempt, type AttemptEnd, type AttemptHost, type Interruption, VALUE_BYTES_MAX } from './attempt.ts'
-import { TaskContext, type TaskContextNeeds } from './task-context.ts'
+import {
+  type Attempt,
+  type AttemptEnd,
+  type AttemptHost,
+  type AttemptInterruption,
+  VALUE_BYTES_MAX,
+} from './attempt.ts'
+import { TaskReplay, type TaskReplayNeeds } from './task-replay.ts'
 import { taskErrorOf } from './task-error.ts'
 import { storedText, UnstorableValue } from './task-value.ts'
 
@@ -23,7 +29,7 @@ const PERMANENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 
 const SUSPENDED = new RpcError('P2P_RPC_CANCELLED', 'The task has gone to sleep')
 
-export interface TaskHostNeeds extends Pick<TaskContextNeeds, 'whenOvertaken'> {
+export interface TaskHostNeeds extends Pick<TaskReplayNeeds, 'whenOvertaken'> {
   clock: Clock
   random: Random
   log: Logger
@@ -33,7 +39,7 @@ export interface TaskHostNeeds extends Pick<TaskContextNeeds, 'whenOvertaken'> {
 
 interface Running {
   invocation: Invocation
-  context: TaskContext
+  context: TaskReplay
   attempt: Attempt
   isTimedOut: boolean
 }
@@ -64,7 +70,7 @@ export class TaskHost implements AttemptHost {
     const onProgress = (): void => {
       if (!running.isTimedOut) invocation.deadlineMs = clock.nowMs() + timeoutMs
     }
-    const context = new TaskContext({ clock, log, link, onProgress, whenOvertaken }, start)
+    const context = new TaskReplay({ clock, log, link, onProgress, whenOvertaken }, start)
     const running: Running = { invocation, context, attempt, isTimedOut: false }
     invocation.task = context
 
@@ -78,7 +84,7 @@ export class TaskHost implements AttemptHost {
     return end
   }
 
-  interrupt(task: string, interruption: Interruption): void {
+  interrupt(task: string, interruption: AttemptInterruption): void {
     const running = this.#running.get(task)
     if (!running) return
 
@@ -146,7 +152,7 @@ export class TaskHost implements AttemptHost {
     }
   }
 
-  #failed(invocation: Invocation, context: TaskContext, thrown: unknown): AttemptEnd {
+  #failed(invocation: Invocation, context: TaskReplay, thrown: unknown): AttemptEnd {
     if (this.#isStopping) return { type: 'interrupted', reason: 'Its instance was stopped' }
     if (thrown instanceof InvalidParams)
       return { type: 'failed', error: refusalOf(thrown.error), callerMessage: thrown.error.message, isPermanent: true }

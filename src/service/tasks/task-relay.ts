@@ -10,7 +10,7 @@ import {
   type ServedCall,
 } from '../../rpc/index.ts'
 import type { ActiveSubjects } from '../calls/dispatch/active-subjects.ts'
-import type { Attempt, AttemptEnd, AttemptHost, Interruption } from './attempt.ts'
+import type { Attempt, AttemptEnd, AttemptHost, AttemptInterruption } from './attempt.ts'
 import { ATTEMPT_END, HISTORY_ENTRY, PROGRESS } from './attempt-schemas.ts'
 import { INTERRUPT_METHOD, LINK_TIMEOUT_MS, REPORT_METHOD, RUN_METHOD } from './task-methods.ts'
 
@@ -63,7 +63,7 @@ export class TaskRelay implements AttemptHost {
     }
   }
 
-  interrupt(task: string, interruption: Interruption): void {
+  interrupt(task: string, interruption: AttemptInterruption): void {
     const { clock, link } = this.#needs
     const traceId = this.#running.get(task)?.attempt.call.traceId
     if (traceId === undefined) return

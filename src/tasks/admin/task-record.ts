@@ -1,7 +1,7 @@
 /* Describes one task for users. */
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { plural } from '../../base/text/plural.ts'
-import type { HistoryEntry } from '../../service/index.ts'
+import type { TaskEntry } from '../../service/index.ts'
 import type { TaskRecord, TaskSummary } from '../contract/task-admin.ts'
 import type { TaskAction } from '../contract/task-schemas.ts'
 import type { FoundTask } from '../queue/task-search.ts'
@@ -64,7 +64,7 @@ export function recordOf(found: FoundTask, content: TaskContent, place: Place, n
   }
 }
 
-function timelineOf(found: FoundTask, history: readonly HistoryEntry[]): Entry[] {
+function timelineOf(found: FoundTask, history: readonly TaskEntry[]): Entry[] {
   const { state, task } = found
   const saved = new Set(history.flatMap(({ kind, name }) => (kind === 'sleep' || kind === 'wait' ? name : [])))
   const waits = state === 'dead' ? [] : (task.status.waits ?? []).filter(({ name }) => !saved.has(name))
@@ -76,7 +76,7 @@ function timelineOf(found: FoundTask, history: readonly HistoryEntry[]): Entry[]
   })
 
   // An interruption or a sleep begins no new attempt. A task from an earlier release has failures without an entry.
-  const isFailure = ({ kind, isInterrupted }: HistoryEntry): boolean => kind === 'attempt' && !isInterrupted
+  const isFailure = ({ kind, isInterrupted }: TaskEntry): boolean => kind === 'attempt' && !isInterrupted
   let failures = Math.max(0, (task.status.attempts ?? 0) - history.filter(isFailure).length)
   const past = history.map((entry) => {
     const name = entry.kind === 'attempt' ? String(failures + 1) : entry.name
@@ -91,17 +91,7 @@ function timelineOf(found: FoundTask, history: readonly HistoryEntry[]): Entry[]
   )
 }
 
-function entryOf({
-  kind,
-  name,
-  startedMs,
-  endedMs,
-  value,
-  error,
-  isTimedOut,
-  isInterrupted,
-  node,
-}: HistoryEntry): Entry {
+function entryOf({ kind, name, startedMs, endedMs, value, error, isTimedOut, isInterrupted, node }: TaskEntry): Entry {
   const failure = isInterrupted ? 'interrupted' : error && 'failed'
   return {
     kind,

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { messageOf, RpcError, StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
-import type { Outbox, ProjectScope } from '../../base/services/scope.ts'
+import type { TaskOutbox, ProjectScope } from '../../base/services/scope.ts'
 import { type Clock, delay, waitAtMost } from '../../base/time.ts'
 import { newTraceId, RawJson } from '../../rpc/index.ts'
 import type { JoinedTransaction, ServiceScopes } from '../../service/index.ts'
@@ -118,7 +118,7 @@ export class Transactions {
   }
 
   /** Finds the outbox of the connection's database, which then exists and is being watched. @throws if that is unknown */
-  async #announce(outboxes: readonly Outbox[], identity: string): Promise<boolean> {
+  async #announce(outboxes: readonly TaskOutbox[], identity: string): Promise<boolean> {
     const known = outboxes.find(({ service }) => service === this.#databases.get(identity))
     if (known) return this.#ask(known, identity)
 
@@ -135,7 +135,11 @@ export class Transactions {
   }
 
   /** @throws {StorageError} */
-  async #ask({ service, nodeId }: Outbox, identity?: string, signal = new AbortController().signal): Promise<boolean> {
+  async #ask(
+    { service, nodeId }: TaskOutbox,
+    identity?: string,
+    signal = new AbortController().signal,
+  ): Promise<boolean> {
     const { clock, local, requests } = this.#needs
     const request: OutboxRequest = { database: service, identity }
     try {

@@ -11,11 +11,11 @@ import {
   type NewTask,
   originOf,
   type StoredState,
-  type Task,
+  type QueuedTask,
   tenantColumn,
 } from '../task.ts'
 import type { Command } from './command.ts'
-import type { TaskCounts } from './task-counts.ts'
+import type { StoreCounts } from './task-counts.ts'
 import type { TaskRecords } from './task-records.ts'
 
 /** Maximum number of methods with tasks. Each is kept in memory. */
@@ -25,7 +25,7 @@ const ROW_BYTES = 500
 
 export interface AddNeeds {
   store: TaskStore
-  counts: TaskCounts
+  counts: StoreCounts
   /** The limit of the tasks that have not succeeded or been cancelled. */
   bytesMax: number
 }
@@ -89,7 +89,7 @@ function add(records: TaskRecords, { id, request, params, past, ...times }: NewT
   const dueMs = Math.round(times.dueMs - aheadMs)
   const key = keyColumn(request)
 
-  const task: Task = {
+  const task: QueuedTask = {
     id,
     seq: records.seqOf(past?.seq),
     method: request.method,
@@ -118,7 +118,7 @@ function firstState(state: StoredState, key: string): StoredState {
 }
 
 /** @throws {RpcError} P2P_TASK_CONFLICT */
-function requireSame({ id, request, params }: NewTask, known: Task, knownParams: string | undefined): void {
+function requireSame({ id, request, params }: NewTask, known: QueuedTask, knownParams: string | undefined): void {
   if (request.name === undefined) return
 
   const tenant = tenantColumn(request.subject?.tenant)

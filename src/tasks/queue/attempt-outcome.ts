@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
 import { cutReason } from '../../base/text/cut-text.ts'
 import type { AttemptEnd, RetryPolicy, TaskError } from '../../service/index.ts'
-import { NEVER_MS, reasonOf, type Task } from '../task.ts'
+import { NEVER_MS, reasonOf, type QueuedTask } from '../task.ts'
 import type { TaskRecords } from './task-records.ts'
 
 /** With the backoff below, these attempts take up to 90 minutes in total. */
@@ -34,7 +34,7 @@ export interface EndedAttempt {
   hasSavedStep: boolean
 }
 
-export function endAttempt(needs: OutcomeNeeds, task: Task, attempt: EndedAttempt): void {
+export function endAttempt(needs: OutcomeNeeds, task: QueuedTask, attempt: EndedAttempt): void {
   const { records } = needs
   const { status } = task
   const { end, endedMs } = attempt
@@ -69,7 +69,7 @@ export function endAttempt(needs: OutcomeNeeds, task: Task, attempt: EndedAttemp
 
 function suspend(
   records: TaskRecords,
-  task: Task,
+  task: QueuedTask,
   { waits }: Extract<AttemptEnd, { type: 'suspended' }>,
   attempt: EndedAttempt,
 ): void {
@@ -83,7 +83,7 @@ function suspend(
 }
 
 /** The task keeps its turn and its attempts. */
-function interrupt(records: TaskRecords, task: Task, reason: string, attempt: EndedAttempt): void {
+function interrupt(records: TaskRecords, task: QueuedTask, reason: string, attempt: EndedAttempt): void {
   task.status.reason = cutReason(reason)
   noteAttempt(records, task, { name: 'Interrupted', message: reason }, attempt, true)
   records.save(task)
@@ -91,7 +91,7 @@ function interrupt(records: TaskRecords, task: Task, reason: string, attempt: En
 
 function crash(
   needs: OutcomeNeeds,
-  task: Task,
+  task: QueuedTask,
   end: Extract<AttemptEnd, { type: 'crashed' }>,
   attempt: EndedAttempt,
 ): void {
@@ -117,7 +117,7 @@ function crash(
 /** @param pauseMsMin Infinity if it must not be retried */
 function fail(
   { records, random, log }: OutcomeNeeds,
-  task: Task,
+  task: QueuedTask,
   error: TaskError,
   attempt: EndedAttempt,
   pauseMsMin: number,
@@ -147,7 +147,7 @@ function fail(
 
 function noteAttempt(
   records: TaskRecords,
-  task: Task,
+  task: QueuedTask,
   error: TaskError,
   attempt: EndedAttempt,
   isInterrupted: true | undefined,

@@ -1,6 +1,6 @@
 import type { AttemptEnd, RetryPolicy } from '../../service/index.ts'
 import type { AttemptEvent, HeldAttempt } from '../run-messages.ts'
-import type { Task } from '../task.ts'
+import type { QueuedTask } from '../task.ts'
 import { endAttempt, type OutcomeNeeds } from './attempt-outcome.ts'
 import type { RunnerLink } from './runner-link.ts'
 
@@ -13,7 +13,7 @@ export interface Assigned {
   readonly link: RunnerLink
   readonly startedMs: number
   /** Undefined if the queue no longer wants it. It then only keeps the next attempt from overlapping it. */
-  task: Task | undefined
+  task: QueuedTask | undefined
   /** That of the task's status when it began. */
   readonly signals: number
   /** Whether the runner is known to have got it. */
@@ -57,7 +57,7 @@ export class Attempts {
     return this.#byTask.values().some((each) => !each.task && each.key === key)
   }
 
-  assign(task: Task, link: RunnerLink, nowMs: number): Assigned {
+  assign(task: QueuedTask, link: RunnerLink, nowMs: number): Assigned {
     const { id, method, key } = task
     const token = this.#needs.records.nextSeq()
     return this.#add({

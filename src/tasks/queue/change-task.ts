@@ -1,14 +1,14 @@
 /* What users and services can do to a task. Each returns whether it has changed the task. */
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { RpcError } from '../../base/errors.ts'
-import { bytesOfEntry, type HistoryEntry, TASK_BYTES_MAX } from '../../service/index.ts'
-import { isFinished, type Task } from '../task.ts'
+import { bytesOfEntry, type TaskEntry, TASK_BYTES_MAX } from '../../service/index.ts'
+import { isFinished, type QueuedTask } from '../task.ts'
 import type { Attempts } from './attempts.ts'
 import type { TaskRecords } from './task-records.ts'
 
 const SIGNALS_MAX = 1_000
 
-export interface ChangeNeeds {
+export interface TaskChangeNeeds {
   records: TaskRecords
   attempts: Pick<Attempts, 'has' | 'abort' | 'abandon'>
   nowMs: number
@@ -25,7 +25,7 @@ export interface TaskSignal {
 export const CHANGES = { retry, cancel, drop } as const
 
 /** Runs it now, with all its attempts again. Its saved steps stay, and a sleep that is not over goes on. */
-function retry({ records, attempts, nowMs }: ChangeNeeds, task: Task): boolean {
+function retry({ records, attempts, nowMs }: TaskChangeNeeds, task: QueuedTask): boolean {
   const { state, status } = task
   if (state === 'succeeded' || attempts.has(task.id)) return false
 
@@ -38,7 +38,7 @@ function retry({ records, attempts, nowMs }: ChangeNeeds, task: Task): boolean {
 }
 
 /** A running task keeps its key until its attempt has ended. */
-function cancel({ records, attempts, nowMs }: ChangeNeeds, task: Task): boolean {
+function cancel({ records, attempts, nowMs }: TaskChangeNeeds, task: QueuedTask): boolean {
   if (isFinished(task.state)) return false
 
   if (attempts.abort(task.id)) {
@@ -51,16 +51,20 @@ function cancel({ records, attempts, nowMs }: ChangeNeeds, task: Task): boolean 
   return true
 }
 
-function drop({ records, attempts }: ChangeNeeds, task: Task): boolean {
+function drop({ records, attempts }: TaskChangeNeeds, task: QueuedTask): boolean {
   attempts.abandon(task.id)
   records.delete(task)
   return true
 }
 
 /** @throws {RpcError} P2P_TASK_FINISHED, P2P_TASK_INVALID */
-export function signalTask({ records, nowMs }: ChangeNeeds, task: Task, { id, name, data }: TaskSignal): void {
+export function signalTask(
+  { records, nowMs }: TaskChangeNeeds,
+  task: QueuedTask,
+  { id, name, data }: TaskSignal,
+): void {
   const { status, state } = task
-  const entry: HistoryEntry = { kind: 'signal', name, startedMs: nowMs, endedMs: nowMs, value: data }
+  const entry: TaskEntry = { kind: 'signal', name, startedMs: nowMs, endedMs: nowMs, value: data }
   const refusal = `The signal "${name}" was not delivered: task ${task.id}`
   if (isFinished(state) || status.isCancelled) {
     const what = state === 'succeeded' ? 'has succeeded' : state === 'dead' ? 'is dead-lettered' : 'was cancelled'

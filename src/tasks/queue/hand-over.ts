@@ -1,20 +1,20 @@
 import { StorageError } from '../../base/errors.ts'
 import { serviceOf } from '../../service/index.ts'
 import { inBatches, readContents, selectTasks } from '../store/task-rows.ts'
-import { isFinished, type NewTask, type Task, type TaskRequest } from '../task.ts'
+import { isFinished, type NewTask, type QueuedTask, type TaskRequest } from '../task.ts'
 import type { TaskQueue } from './task-queue.ts'
 
 const PAGE = 200
 
 /** Selects the tasks that one of `origins` has queued, or that are for one of `targets`. If both are absent, it selects all. */
-export interface TaskSelection {
+export interface MovedTasks {
   origins?: readonly string[] | undefined
   targets?: readonly string[] | undefined
 }
 
 export interface TaskMover {
   /** Returns the request with which a task leaves, or undefined if it stays. */
-  requestOf(task: Task): TaskRequest | undefined
+  requestOf(task: QueuedTask): TaskRequest | undefined
   /** Resolves once the other store has them. */
   send(tasks: NewTask[]): Promise<void>
 }
@@ -26,7 +26,7 @@ export interface TaskMover {
  */
 export function moveTasks(
   queue: TaskQueue,
-  selection: TaskSelection,
+  selection: MovedTasks,
   mover: TaskMover,
   signal: AbortSignal,
 ): Promise<number> {
@@ -60,8 +60,8 @@ export function moveTasks(
 /** Deletes tasks, and aborts their attempts. @returns their number */
 export function eraseTasks(
   queue: TaskQueue,
-  selection: TaskSelection,
-  isObsolete: (task: Task) => boolean,
+  selection: MovedTasks,
+  isObsolete: (task: QueuedTask) => boolean,
   signal: AbortSignal,
 ): Promise<number> {
   return removeInBatches(queue, selection, { signal, isMove: false }, async (tasks) => tasks.filter(isObsolete))
@@ -69,9 +69,9 @@ export function eraseTasks(
 
 async function removeInBatches(
   queue: TaskQueue,
-  { origins, targets }: TaskSelection,
+  { origins, targets }: MovedTasks,
   { signal, isMove }: { signal: AbortSignal; isMove: boolean },
-  take: (tasks: Task[]) => Promise<Task[]>,
+  take: (tasks: QueuedTask[]) => Promise<QueuedTask[]>,
 ): Promise<number> {
   const { store, counts } = queue
   const methods = counts

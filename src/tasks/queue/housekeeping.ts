@@ -1,8 +1,8 @@
 import { type Clock, DAY_MS, HOUR_MS, MINUTE_MS, type Timer } from '../../base/time.ts'
 import { HOLDS_KEY, IS_EXPIRING, IS_TIMED, type TaskStore } from '../store/task-store.ts'
-import type { Task } from '../task.ts'
+import type { QueuedTask } from '../task.ts'
 import { endAttempt, type OutcomeNeeds, refusal } from './attempt-outcome.ts'
-import type { Budget, TaskCounts } from './task-counts.ts'
+import type { SizeBudget, StoreCounts } from './task-counts.ts'
 
 const BATCH = 250
 /** How long a task that has succeeded or was cancelled is kept, as far as its budget allows. A dead one is kept until a user drops it. */
@@ -10,7 +10,7 @@ const KEPT_MS = 7 * DAY_MS
 const BUDGETS = [
   { budget: 'unnamed', bytesMax: 256 * 1024 ** 2, condition: "name = ''" },
   { budget: 'named', bytesMax: 512 * 1024 ** 2, condition: "name <> ''" },
-] as const satisfies { budget: Budget; bytesMax: number; condition: string }[]
+] as const satisfies { budget: SizeBudget; bytesMax: number; condition: string }[]
 /** Even beyond the budget, there is time to read a result, and to recognise a repeated request. */
 const KEPT_MS_MIN = MINUTE_MS
 const OVER_BUDGET_CHECK_MS = 1_000
@@ -22,7 +22,7 @@ const MOVING_KEYS_MS = MINUTE_MS
 export interface HousekeepingNeeds extends OutcomeNeeds {
   clock: Clock
   store: TaskStore
-  counts: TaskCounts
+  counts: StoreCounts
   /** Returns the methods that have ready tasks, but no instance, each with the reason. */
   unserved(): Map<string, string>
   isRunning(id: string): boolean
@@ -123,7 +123,7 @@ export class Housekeeping {
     )
   }
 
-  async #readDue(nowMs: number): Promise<Task[]> {
+  async #readDue(nowMs: number): Promise<QueuedTask[]> {
     const { records, store } = this.#needs
     if (records.nextDueMs > nowMs) return []
 
@@ -139,7 +139,7 @@ export class Housekeeping {
   }
 
   /** Returns the first blocked task of each key that nobody holds. */
-  async #readUnblocked(): Promise<Task[]> {
+  async #readUnblocked(): Promise<QueuedTask[]> {
     const { records, store, isKeyBusy } = this.#needs
     const freed = records.freedKeys.values().take(BATCH).toArray()
     for (const key of freed) records.freedKeys.delete(key)
@@ -157,11 +157,11 @@ export class Housekeeping {
     return ids.flatMap((id) => records.get(id) ?? [])
   }
 
-  async #readOld(nowMs: number): Promise<Task[]> {
+  async #readOld(nowMs: number): Promise<QueuedTask[]> {
     const { records, counts } = this.#needs
     const isPruning = nowMs >= this.#nextPruneMs
     const mayTrim = nowMs >= this.#nextBudgetMs
-    const old: Task[] = []
+    const old: QueuedTask[] = []
 
     for (const { budget, bytesMax, condition } of BUDGETS) {
       const isOver = mayTrim && counts.bytes[budget] > bytesMax
@@ -185,7 +185,7 @@ export class Housekeeping {
     return old
   }
 
-  async #readExpired(nowMs: number): Promise<Task[]> {
+  async #readExpired(nowMs: number): Promise<QueuedTask[]> {
     const { records, store, unserved } = this.#needs
     if (nowMs < this.#nextExpiryMs) return []
 
@@ -196,7 +196,7 @@ export class Housekeeping {
     return expired
   }
 
-  #expire(task: Task, reason: string | undefined, nowMs: number): void {
+  #expire(task: QueuedTask, reason: string | undefined, nowMs: number): void {
     if (reason === undefined || this.#needs.isRunning(task.id)) return
 
     const end = refusal(`It could not start for 7 days. ${reason}`, true)

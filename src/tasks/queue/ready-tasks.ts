@@ -1,19 +1,19 @@
 import { SMALL_TASK_BYTES, selectTasks } from '../store/task-rows.ts'
 import type { TaskStore } from '../store/task-store.ts'
-import type { Task } from '../task.ts'
+import type { QueuedTask } from '../task.ts'
 
 /** How many of a method's ready tasks are kept in memory. More are read when half of them have started. */
 const BUFFER_MAX = 512
 /** The turns of further tenants are forgotten, so they count as newcomers. */
 const TENANTS_MAX = 10_000
 
-type Position = Pick<Task, 'turn' | 'seq'>
+type Position = Pick<QueuedTask, 'turn' | 'seq'>
 
 /** The ready tasks of one method. */
 export interface Lane {
   readonly method: string
   /** The first of them, in order. */
-  readonly buffer: Task[]
+  readonly buffer: QueuedTask[]
   /** Those after this position are only in the store. Undefined if there are none. */
   cursor: Position | undefined
   /** The turn of the task that has started last. */
@@ -29,7 +29,7 @@ export interface Lane {
 export class ReadyTasks {
   readonly #store: TaskStore
   readonly #lanes = new Map<string, Lane>()
-  readonly #buffered = new Map<string, Task>()
+  readonly #buffered = new Map<string, QueuedTask>()
 
   private constructor(store: TaskStore) {
     this.#store = store
@@ -38,10 +38,10 @@ export class ReadyTasks {
   static async read(store: TaskStore): Promise<ReadyTasks> {
     const ready = new ReadyTasks(store)
     const isReady = "FROM tasks WHERE state = 'ready' AND method IS NOT NULL"
-    const firsts = await store.search<Pick<Task, 'method' | 'turn'>>(
+    const firsts = await store.search<Pick<QueuedTask, 'method' | 'turn'>>(
       `SELECT method, min(turn) AS turn ${isReady} GROUP BY method`,
     )
-    const lasts = await store.search<Pick<Task, 'method' | 'tenant' | 'turn'>>(
+    const lasts = await store.search<Pick<QueuedTask, 'method' | 'tenant' | 'turn'>>(
       `SELECT method, tenant, max(turn) AS turn ${isReady} GROUP BY method, tenant ORDER BY count(*) DESC LIMIT ${TENANTS_MAX / 2}`,
     )
 
@@ -58,11 +58,11 @@ export class ReadyTasks {
     return this.#buffered.size
   }
 
-  get(id: string): Task | undefined {
+  get(id: string): QueuedTask | undefined {
     return this.#buffered.get(id)
   }
 
-  nextTurn({ method, tenant }: Task): number {
+  nextTurn({ method, tenant }: QueuedTask): number {
     const { turns, turn: current } = this.#laneOf(method)
     const turn = Math.max(turns.get(tenant) ?? 0, current) + 1
 
@@ -76,7 +76,7 @@ export class ReadyTasks {
   }
 
   /** Offers a task whose state `ready` is committed. */
-  add(task: Task): void {
+  add(task: QueuedTask): void {
     const lane = this.#laneOf(task.method)
     const { buffer } = lane
     if (this.#buffered.has(task.id) || (lane.cursor && compare(task, lane.cursor) > 0)) return
@@ -85,12 +85,12 @@ export class ReadyTasks {
     this.#buffered.set(task.id, task)
     if (buffer.length <= BUFFER_MAX) return
 
-    this.#buffered.delete((buffer.pop() as Task).id)
-    lane.cursor = positionOf(buffer.at(-1) as Task)
+    this.#buffered.delete((buffer.pop() as QueuedTask).id)
+    lane.cursor = positionOf(buffer.at(-1) as QueuedTask)
   }
 
   /** Keeps a task from starting while it is being changed. */
-  remove(task: Task): void {
+  remove(task: QueuedTask): void {
     if (!this.#buffered.delete(task.id)) return
 
     const { buffer } = this.#laneOf(task.method)
@@ -98,15 +98,15 @@ export class ReadyTasks {
   }
 
   /** Removes a lane's first task, which is about to start. */
-  shift(lane: Lane): Task {
-    const task = lane.buffer.shift() as Task
+  shift(lane: Lane): QueuedTask {
+    const task = lane.buffer.shift() as QueuedTask
     this.#buffered.delete(task.id)
     lane.turn = Math.max(lane.turn, task.turn)
     return task
   }
 
   /** Frees the large parameters of a new task that could not start at once. */
-  lighten(task: Task): void {
+  lighten(task: QueuedTask): void {
     if (task.bytes > SMALL_TASK_BYTES && this.#buffered.has(task.id)) task.params = undefined
   }
 
@@ -126,7 +126,7 @@ export class ReadyTasks {
         "state = 'ready' AND method = $1 AND (turn, seq) > ($2, $3) ORDER BY turn, seq LIMIT $4",
         [method, cursor.turn, cursor.seq, limit],
       )
-      lane.cursor = tasks.length < limit ? undefined : positionOf(tasks.at(-1) as Task)
+      lane.cursor = tasks.length < limit ? undefined : positionOf(tasks.at(-1) as QueuedTask)
       for (const task of tasks) if (!isRunning(task.id)) this.add(task)
     }
   }
@@ -145,7 +145,7 @@ function isLow({ cursor, buffer }: Lane): boolean {
   return cursor !== undefined && buffer.length <= BUFFER_MAX / 2
 }
 
-function positionOf({ turn, seq }: Task): Position {
+function positionOf({ turn, seq }: QueuedTask): Position {
   return { turn, seq }
 }
 

@@ -1,5 +1,5 @@
 import type { TaskStore } from '../store/task-store.ts'
-import { STORED_STATES, type StoredState, type Task } from '../task.ts'
+import { STORED_STATES, type StoredState, type QueuedTask } from '../task.ts'
 
 export type StateCounts = Record<StoredState, number>
 
@@ -11,22 +11,22 @@ export interface TaskGroup {
 }
 
 /** Finished tasks with an `id` have a budget of their own, so that a flood of others does not shorten the time in which duplicates are caught. */
-export type Budget = 'live' | 'named' | 'unnamed'
+export type SizeBudget = 'live' | 'named' | 'unnamed'
 
-type Counted = Pick<Task, 'method' | 'origin' | 'state' | 'name' | 'bytes'>
+type Counted = Pick<QueuedTask, 'method' | 'origin' | 'state' | 'name' | 'bytes'>
 
 /** Counts a store's tasks. Every change passes through its queue, so the table is read only once. */
-export class TaskCounts {
-  readonly bytes: Record<Budget, number> = { live: 0, named: 0, unnamed: 0 }
+export class StoreCounts {
+  readonly bytes: Record<SizeBudget, number> = { live: 0, named: 0, unnamed: 0 }
   readonly #methods = new Map<string, Map<string, TaskGroup>>()
 
-  static async read(store: TaskStore): Promise<TaskCounts> {
+  static async read(store: TaskStore): Promise<StoreCounts> {
     const rows = await store.search<Counted & { count: number }>(`
       SELECT method, origin, state, max(name) AS name,
         CAST(count(*) AS DOUBLE PRECISION) AS count, CAST(sum(bytes) AS DOUBLE PRECISION) AS bytes
       FROM tasks WHERE method IS NOT NULL GROUP BY method, origin, state, name = ''`)
 
-    const counts = new TaskCounts()
+    const counts = new StoreCounts()
     for (const row of rows) counts.#change(row, row.count, row.bytes)
     return counts
   }

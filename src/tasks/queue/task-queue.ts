@@ -7,14 +7,14 @@ import type { Random } from '../../base/random.ts'
 import type { Clock } from '../../base/time.ts'
 import type { ReportAnswer, RunReport } from '../run-messages.ts'
 import type { TaskStore } from '../store/task-store.ts'
-import { isFinished, type NewTask, type Task } from '../task.ts'
+import { isFinished, type NewTask, type QueuedTask } from '../task.ts'
 import { type AddOptions, addTasks } from './add-tasks.ts'
 import { Attempts } from './attempts.ts'
 import type { Command, Submit } from './command.ts'
 import { Housekeeping } from './housekeeping.ts'
 import { ReadyTasks } from './ready-tasks.ts'
 import { type QueueRecord, Runners, type RunnersNeeds } from './runners.ts'
-import { TaskCounts } from './task-counts.ts'
+import { StoreCounts } from './task-counts.ts'
 import { TaskRecords } from './task-records.ts'
 import { TaskStarter, type TaskStarterNeeds } from './task-starter.ts'
 
@@ -42,7 +42,7 @@ interface Pending extends Omit<PromiseWithResolvers<unknown>, 'promise'> {
  */
 export class TaskQueue {
   readonly store: TaskStore
-  readonly counts: TaskCounts
+  readonly counts: StoreCounts
   readonly ready: ReadyTasks
   readonly attempts: Attempts
   readonly runners: Runners
@@ -53,15 +53,15 @@ export class TaskQueue {
   readonly #closed = Promise.withResolvers<StorageError>()
   readonly #turns = new SerialQueue()
   /** Called with a task that has finished, or with undefined if it is gone. */
-  readonly #watchers = new Map<string, Set<(task: Task | undefined) => void>>()
+  readonly #watchers = new Map<string, Set<(task: QueuedTask | undefined) => void>>()
   #pending: Pending[] = []
   #unwrittenBytes = 0
   #isWorking = false
   #failure: StorageError | undefined
 
-  private constructor(needs: TaskQueueNeeds, counts: TaskCounts, ready: ReadyTasks, record: QueueRecord) {
+  private constructor(needs: TaskQueueNeeds, counts: StoreCounts, ready: ReadyTasks, record: QueueRecord) {
     const { submit } = this
-    const running = (id: string): Task | undefined => attempts.of(id)?.task
+    const running = (id: string): QueuedTask | undefined => attempts.of(id)?.task
     const records = new TaskRecords({ ...needs, counts, ready, running })
     const attempts: Attempts = new Attempts({ ...needs, records }, record.stamp)
     const onPlaces = (): void => this.#startTasks()
@@ -95,7 +95,7 @@ export class TaskQueue {
       const [last] = await store.read<{ seq: number | null }>('SELECT max(seq) AS seq FROM tasks')
       const record = { stamp: 0, runners: [], ...(tryParseJson(stored?.record ?? '') as Partial<QueueRecord>) }
 
-      const queue = new TaskQueue(needs, await TaskCounts.read(store), await ReadyTasks.read(store), record)
+      const queue = new TaskQueue(needs, await StoreCounts.read(store), await ReadyTasks.read(store), record)
       queue.#records.nextSeq(last?.seq ?? 0)
       await queue.#housekeeping.recover()
       void store.closed.then((reason) => queue.close(new Error(reason)))
@@ -162,7 +162,7 @@ export class TaskQueue {
   }
 
   /** Calls `listener` once, when the task has finished or is gone, or the queue closes. @returns a function that unsubscribes */
-  watch(id: string, listener: (task: Task | undefined) => void): () => void {
+  watch(id: string, listener: (task: QueuedTask | undefined) => void): () => void {
     const listeners = this.#watchers.get(id) ?? new Set()
     this.#watchers.set(id, listeners.add(listener))
     return () => {
@@ -175,7 +175,7 @@ export class TaskQueue {
    * Runs `work` while no task starts or changes, and then deletes the tasks that it returns.
    * @param isMove whether they are now in another store
    */
-  removeAfter(work: (records: TaskRecords) => Promise<Task[]>, isMove: boolean): Promise<number> {
+  removeAfter(work: (records: TaskRecords) => Promise<QueuedTask[]>, isMove: boolean): Promise<number> {
     return this.#turns.run(async () => {
       if (this.#failure) throw this.#failure
 
@@ -277,7 +277,7 @@ export class TaskQueue {
     if (this.ready.needsRefill) this.#wake()
   }
 
-  #notify(id: string, task: Task | undefined): void {
+  #notify(id: string, task: QueuedTask | undefined): void {
     const listeners = this.#watchers.get(id)
     this.#watchers.delete(id)
     for (const listener of listeners ?? []) listener(task)

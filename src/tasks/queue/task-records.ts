@@ -1,10 +1,10 @@
 import type { Clock } from '../../base/time.ts'
-import { bytesOfEntry, type HistoryEntry } from '../../service/index.ts'
+import { bytesOfEntry, type TaskEntry } from '../../service/index.ts'
 import { rowOf, selectTasks, updateOf } from '../store/task-rows.ts'
 import type { HistoryRow, SqlValue, TaskStore } from '../store/task-store.ts'
-import { digestOf, isFinished, type StoredState, type Task } from '../task.ts'
+import { digestOf, isFinished, type StoredState, type QueuedTask } from '../task.ts'
 import type { ReadyTasks } from './ready-tasks.ts'
-import type { TaskCounts } from './task-counts.ts'
+import type { StoreCounts } from './task-counts.ts'
 
 /** The start of 2020. Microseconds since then have 15 digits until 2051. */
 const SEQ_EPOCH_MS = 1_577_836_800_000
@@ -14,10 +14,10 @@ const SEQ_AHEAD_MAX = 3_600_000_000
 export interface TaskRecordsNeeds {
   clock: Clock
   store: TaskStore
-  counts: TaskCounts
+  counts: StoreCounts
   ready: ReadyTasks
   /** Returns a task that has a running attempt. */
-  running(id: string): Task | undefined
+  running(id: string): QueuedTask | undefined
 }
 
 /**
@@ -30,11 +30,11 @@ export class TaskRecords {
   /** No task that waits for its time is due before this. */
   nextDueMs = 0
   readonly #needs: TaskRecordsNeeds
-  #loaded = new Map<string, Task>()
-  #added = new Set<Task>()
-  #changed = new Set<Task>()
-  #deleted = new Set<Task>()
-  #revisited = new Set<Task>()
+  #loaded = new Map<string, QueuedTask>()
+  #added = new Set<QueuedTask>()
+  #changed = new Set<QueuedTask>()
+  #deleted = new Set<QueuedTask>()
+  #revisited = new Set<QueuedTask>()
   #history: HistoryRow[] = []
   #queueRecord: string[] = []
   #lastSeq = 0
@@ -65,7 +65,7 @@ export class TaskRecords {
   }
 
   /** Loads the tasks that match the committed data. @param rest the SQL after `WHERE` */
-  async select(rest: string, values: readonly SqlValue[]): Promise<Task[]> {
+  async select(rest: string, values: readonly SqlValue[]): Promise<QueuedTask[]> {
     const stored = await selectTasks((sql, given) => this.#needs.store.read(sql, given), rest, values)
     return stored.map((task) => {
       const known = this.get(task.id)
@@ -75,7 +75,7 @@ export class TaskRecords {
   }
 
   /** Returns a task that is loaded, ready or running. */
-  get(id: string): Task | undefined {
+  get(id: string): QueuedTask | undefined {
     const task = this.#loaded.get(id) ?? this.#needs.running(id) ?? this.#needs.ready.get(id)
     if (!task || this.#deleted.has(task)) return undefined
 
@@ -83,7 +83,7 @@ export class TaskRecords {
     return task
   }
 
-  add(task: Task): void {
+  add(task: QueuedTask): void {
     this.#loaded.set(task.id, task)
     this.#added.add(task)
     this.#entered(task)
@@ -91,7 +91,7 @@ export class TaskRecords {
   }
 
   /** A ready task gets a new turn, unless it was ready before. */
-  setState(task: Task, state: StoredState, dueMs: number): void {
+  setState(task: QueuedTask, state: StoredState, dueMs: number): void {
     const keepsTurn = task.state === 'ready'
     this.save(task)
     this.#needs.counts.subtract(task)
@@ -102,41 +102,41 @@ export class TaskRecords {
   }
 
   /** Notes that a task's status has changed. */
-  save(task: Task): void {
+  save(task: QueuedTask): void {
     this.#needs.ready.remove(task)
     if (!this.#added.has(task)) this.#changed.add(task)
   }
 
   /** Makes sure that a stored task is durable. The previous queue's last commit may never have reached a standby, but any later one takes it along. */
-  confirm(task: Task): void {
+  confirm(task: QueuedTask): void {
     if (!this.#hasWritten) this.save(task)
   }
 
   /** Keeps an unchanged task from starting, because it is running already. */
-  withhold(task: Task): void {
+  withhold(task: QueuedTask): void {
     this.#needs.ready.remove(task)
   }
 
   /** Has an unchanged task looked at after the commit, because it may be able to start again. */
-  revisit(task: Task): void {
+  revisit(task: QueuedTask): void {
     this.#revisited.add(task)
   }
 
   /** The task's own row is not written for this. @param identity makes a repetition of the entry harmless */
-  append(task: Task, entry: HistoryEntry, identity = entry.name): void {
+  append(task: QueuedTask, entry: TaskEntry, identity = entry.name): void {
     const name = digestOf(entry.kind, identity)
     this.#history.push({ task: task.id, name, seq: this.nextSeq(), entry: JSON.stringify(entry) })
     task.hasHistory = true
     this.grow(task, bytesOfEntry(entry))
   }
 
-  grow(task: Task, bytes: number): void {
+  grow(task: QueuedTask, bytes: number): void {
     this.#needs.counts.subtract(task)
     task.bytes += bytes
     this.#needs.counts.add(task)
   }
 
-  delete(task: Task): void {
+  delete(task: QueuedTask): void {
     if (this.#deleted.has(task)) return
 
     this.#needs.ready.remove(task)
@@ -160,7 +160,7 @@ export class TaskRecords {
   }
 
   /** After a failure, what is in memory no longer matches the store, so the queue must be opened again. */
-  async commit(): Promise<{ changed: Task[]; deleted: string[] }> {
+  async commit(): Promise<{ changed: QueuedTask[]; deleted: string[] }> {
     const changed = [...this.#added, ...this.#changed, ...this.#revisited]
     const changes = {
       added: [...this.#added].map(rowOf),
@@ -184,7 +184,7 @@ export class TaskRecords {
     return { changed, deleted: changes.deleted }
   }
 
-  #entered(task: Task, keepsTurn = false): void {
+  #entered(task: QueuedTask, keepsTurn = false): void {
     const { counts, ready } = this.#needs
     const { state } = task
     counts.add(task)

@@ -4,7 +4,7 @@ import type { TaskChange, TaskFilter } from '../contract/task-admin.ts'
 import type { TaskStates } from '../contract/task-list.ts'
 import { selectTasks } from '../store/task-rows.ts'
 import type { SqlValue } from '../store/task-store.ts'
-import { digestOf, STORED_STATES, type StoredState, type Task, tenantColumn } from '../task.ts'
+import { digestOf, STORED_STATES, type StoredState, type QueuedTask, tenantColumn } from '../task.ts'
 import { CHANGES } from './change-task.ts'
 import { noTasks, type StateCounts, type TaskGroup, totalOf } from './task-counts.ts'
 import type { TaskQueue } from './task-queue.ts'
@@ -20,7 +20,7 @@ export interface ListPosition {
 
 /** A task with what only its queue knows. */
 export interface FoundTask {
-  task: Task
+  task: QueuedTask
   state: TaskState
   /** Why it has failed last, is waiting or was cancelled. */
   reason: string
@@ -29,7 +29,7 @@ export interface FoundTask {
   startedMs: number | undefined
 }
 
-export function foundTask(queue: TaskQueue, stored: Task): FoundTask {
+export function foundTask(queue: TaskQueue, stored: QueuedTask): FoundTask {
   const attempt = queue.attempts.of(stored.id)
   const task = attempt?.task ?? stored
   const { state, status, method } = task
@@ -114,7 +114,7 @@ export function statesOf(counts: StateCounts, running: number): TaskStates {
   return { waiting: Math.max(0, totalOf(counts, WAITING) - running), running, sleeping, succeeded, dead, cancelled }
 }
 
-function selectPage(queue: TaskQueue, filter: TaskFilter, limit: number, beforeSeq?: number): Promise<Task[]> {
+function selectPage(queue: TaskQueue, filter: TaskFilter, limit: number, beforeSeq?: number): Promise<QueuedTask[]> {
   const { store, attempts } = queue
   const { states } = filter
   const values: SqlValue[] = []
@@ -161,7 +161,7 @@ function conditionOf({ store, counts }: TaskQueue, filter: TaskFilter, values: S
   return parts.join(' AND ')
 }
 
-function matches(filter: TaskFilter, task: Task): boolean {
+function matches(filter: TaskFilter, task: QueuedTask): boolean {
   const isNamed = filter.task === undefined || filter.task === task.id || filter.task === task.request?.name
   return (
     isNamed && (filter.tenant === undefined || tenantColumn(filter.tenant) === task.tenant) && isInGroup(filter, task)

@@ -4,7 +4,7 @@ import type { Clock } from '../../base/time.ts'
 import { type AttemptEnd, bytesInMessage, bytesOfEntry } from '../../service/index.ts'
 import { inBatches, readContents, type TaskContent } from '../store/task-rows.ts'
 import type { TaskStore } from '../store/task-store.ts'
-import type { Task, TaskRequest } from '../task.ts'
+import type { QueuedTask, TaskRequest } from '../task.ts'
 import { refusal } from './attempt-outcome.ts'
 import type { Assigned, Attempts } from './attempts.ts'
 import type { Submit } from './command.ts'
@@ -41,7 +41,7 @@ export interface TaskStarterNeeds {
 
 interface Starting {
   attempt: Assigned
-  task: Task
+  task: QueuedTask
   request: TaskRequest
   rights: TaskRights
   session: number

@@ -10,7 +10,7 @@ import {
   VALUE_BYTES_MAX,
 } from '../../service/index.ts'
 import { NAME, TASK_ID } from '../task-schemas.ts'
-import { isFinished, type Task, tenantColumn } from '../task.ts'
+import { isFinished, type QueuedTask, tenantColumn } from '../task.ts'
 import { CHANGES, signalTask } from './change-task.ts'
 import type { TaskQueue } from './task-queue.ts'
 import { foundTask } from './task-search.ts'
@@ -40,7 +40,7 @@ export interface UsedTask {
 /** Returns null if the queue has no such task that the caller may see. @throws {P2PError} */
 export async function useTask(clock: Clock, queue: TaskQueue, use: TaskUse): Promise<UsedTask | null> {
   const { task: id, waitMs, signal, isCancel } = use
-  const finished = Promise.withResolvers<Task | undefined>()
+  const finished = Promise.withResolvers<QueuedTask | undefined>()
   let unwatch: (() => void) | undefined
   let storedResult: string | undefined
 
@@ -77,7 +77,13 @@ export async function useTask(clock: Clock, queue: TaskQueue, use: TaskUse): Pro
   }
 }
 
-function usedOf(queue: TaskQueue, use: TaskUse, task: Task, result: string | undefined, isChanged: boolean): UsedTask {
+function usedOf(
+  queue: TaskQueue,
+  use: TaskUse,
+  task: QueuedTask,
+  result: string | undefined,
+  isChanged: boolean,
+): UsedTask {
   const { state, reason } = foundTask(queue, task)
   const { attempts = 0, progress, waits = [], resultError } = task.status
   const waitsFor = state === 'sleeping' ? waits.flatMap(({ signal }) => signal ?? []) : []
@@ -97,18 +103,18 @@ function usedOf(queue: TaskQueue, use: TaskUse, task: Task, result: string | und
   return { info, resultError, isChanged }
 }
 
-function maySee(use: TaskUse, task: Task): boolean {
+function maySee(use: TaskUse, task: QueuedTask): boolean {
   const isOfOtherTenant = use.tenant !== undefined && task.tenant !== '' && task.tenant !== tenantColumn(use.tenant)
   return !isOfOtherTenant && (use.services.includes(task.origin) || isOwnMethod(use, task))
 }
 
-function isOwnMethod({ services, isOutsideProjects }: TaskUse, { method, request }: Task): boolean {
+function isOwnMethod({ services, isOutsideProjects }: TaskUse, { method, request }: QueuedTask): boolean {
   if (services.includes(serviceOf(method))) return true
   return isOutsideProjects && request !== undefined && request.projectId === undefined && request.targetId === undefined
 }
 
 /** A signal may be an approval, which is not for the one who has asked for it to give. */
-function requireOwnMethod(use: TaskUse, task: Task): void {
+function requireOwnMethod(use: TaskUse, task: QueuedTask): void {
   if (isOwnMethod(use, task)) return
 
   const message = `Only the project of ${task.method} can signal its tasks. Call a public method of that project which sends the signal`

@@ -17,7 +17,7 @@ import {
 import type { TaskStart } from '../run-messages.ts'
 
 /** How long a method gets no attempts after it has had no room for one. */
-export const BUSY_PAUSE_MS = 100
+const BUSY_PAUSE_MS = 100
 
 export interface AttemptCallNeeds {
   clock: Clock

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/time.ts'
 import type { InstanceTasks } from '../../service/index.ts'
-import type { Suspicion } from '../task.ts'
+import type { CrashSuspicion } from '../task.ts'
 
 /** The attempts that have just begun get this long to block the event loop before it is checked. */
 const PROBE_DELAY_MS = 5
@@ -14,7 +14,7 @@ const SUSPECT_WAIT_MS_MAX = 10 * 60_000
 
 /** An attempt, as far as its instance's load depends on it. */
 export interface Loaded {
-  readonly suspicion: Suspicion | undefined
+  readonly suspicion: CrashSuspicion | undefined
   /** When it began to wait on this node or, once it runs, to run. On the monotonic clock. */
   sinceMs: number
 }

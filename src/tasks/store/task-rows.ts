@@ -1,8 +1,8 @@
 /* Converts between tasks and rows. Users can edit a project's database, so what is read is validated. */
 import { tryParseJson } from '../../base/json/parse-json.ts'
-import { HISTORY_ENTRY, type HistoryEntry } from '../../service/index.ts'
+import { HISTORY_ENTRY, type TaskEntry } from '../../service/index.ts'
 import { TASK_REQUEST, TASK_STATUS } from '../task-schemas.ts'
-import type { Task } from '../task.ts'
+import type { QueuedTask } from '../task.ts'
 import type { SqlValue, TaskRow, TaskStore, TaskUpdate } from './task-store.ts'
 
 /** The parameters of a task up to this size are kept in memory while it waits for an instance. */
@@ -18,13 +18,13 @@ export interface TaskContent {
   params: string | undefined
   result: string | undefined
   /** In the order in which it was saved. Undefined if it is damaged. */
-  history: HistoryEntry[] | undefined
+  history: TaskEntry[] | undefined
 }
 
 type Query = <Row>(sql: string, values?: readonly SqlValue[]) => Promise<Row[]>
 
 /** @param rest the SQL after `WHERE` */
-export async function selectTasks(query: Query, rest: string, values: readonly SqlValue[]): Promise<Task[]> {
+export async function selectTasks(query: Query, rest: string, values: readonly SqlValue[]): Promise<QueuedTask[]> {
   const rows = await query<TaskRow & { has_history: 1 | null }>(`SELECT ${COLUMNS} FROM tasks WHERE ${rest}`, values)
   return rows.map(({ due, request, status, params, has_history: hasHistory, ...columns }) => {
     const checked = TASK_REQUEST.safeParse(tryParseJson(request ?? '')).data
@@ -84,11 +84,11 @@ export function inBatches<Item>(
   return batches
 }
 
-export function updateOf({ id, state, turn, dueMs, bytes, status, result }: Task): TaskUpdate {
+export function updateOf({ id, state, turn, dueMs, bytes, status, result }: QueuedTask): TaskUpdate {
   return { id, state, turn, due: dueMs, bytes, status: JSON.stringify(status), result: result ?? null }
 }
 
-export function rowOf(task: Task): TaskRow {
+export function rowOf(task: QueuedTask): TaskRow {
   const { seq, method, origin, tenant, name, key, request, params } = task
   const row = updateOf(task)
   return Object.assign(row, {

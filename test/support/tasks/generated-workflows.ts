@@ -7,7 +7,7 @@ import { codeOf } from '../../../src/base/errors.ts'
 import { type Random, randomInt } from '../../../src/base/random.ts'
 import { DAY_MS, delay } from '../../../src/base/time.ts'
 import type { MethodCall } from '../../../src/service/index.ts'
-import { TaskCounts } from '../../../src/tasks/queue/task-counts.ts'
+import { StoreCounts } from '../../../src/tasks/queue/task-counts.ts'
 import { DATABASE, NODES, type TaskOptions, TaskWorld, type WorldInstance, type WorldOptions } from './task-world.ts'
 
 type Operation =
@@ -91,7 +91,7 @@ class WorkflowRun {
 
     const queue = world.tasksOn(world.primary).queues.find(DATABASE)
     assert.ok(queue)
-    assert.deepEqual(queue.counts.groups(), (await world.until(TaskCounts.read(queue.store))).groups())
+    assert.deepEqual(queue.counts.groups(), (await world.until(StoreCounts.read(queue.store))).groups())
     await world.stop()
   }
 

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../base/cluster/identity.ts'
 import { isOnline, type Membership } from '../../../base/cluster/member.ts'
 import { canHoldTasks, SHARED_TASK_DATABASE } from '../../../base/services/databases.ts'
-import type { Outbox, TaskDatabase, TaskNode, TaskPlan } from '../../../base/services/scope.ts'
+import type { TaskOutbox, TaskDatabase, TaskNode, TaskPlan } from '../../../base/services/scope.ts'
 import { usesMethods } from '../../../base/services/uses.ts'
 import { deploymentOf, type ServicePlan } from '../../plan/index.ts'
 import { isPreview } from '../../plan/plan-node.ts'
@@ -117,7 +117,7 @@ export class TaskPlaces {
   }
 
   /** Lists the databases whose transactions can queue a project's tasks. @param hasCallers whether it has a service that can queue some */
-  outboxesOf(project: string, hasCallers: () => boolean): Outbox[] {
+  outboxesOf(project: string, hasCallers: () => boolean): TaskOutbox[] {
     const { state, records } = this.#needs
     const plans = this.#deployedDatabases(project).flatMap((service) => state.plan(service) ?? [])
     if (plans.length === 0 || !(this.storedOf(project) ?? this.isClusterUpgraded())) return []

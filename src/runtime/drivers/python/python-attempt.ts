@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { isErrorCode, messageOf, P2PError } from '../../../base/errors.ts'
 import { ServiceError } from '../../../service/sdk/service-error.ts'
 import type { TaskStep } from '../../../service/sdk/task.ts'
-import type { TaskContext } from '../../../service/tasks/task-context.ts'
+import type { TaskReplay } from '../../../service/tasks/task-replay.ts'
 import { UnstorableValue } from '../../../service/tasks/task-value.ts'
 import { describeForPython } from './python-error.ts'
 import type { LinkMessage } from './python-link.ts'
@@ -13,7 +13,7 @@ const ABANDONED: StepOutcome = {
 }
 
 export interface PythonAttemptNeeds {
-  task: TaskContext
+  task: TaskReplay
   /** Sends a message about this attempt to the process. */
   notify(message: LinkMessage): void
   /** Returns the time until the attempt's timeout, which each saved step moves. */

@@ -24,7 +24,7 @@ import type { MethodCall } from '../../../service/sdk/method.ts'
 import type { ServiceEvent } from '../../../service/sdk/service-events.ts'
 import type { ServiceRuntime } from '../../../service/sdk/service-runtime.ts'
 import { PROGRESS_BYTES_MAX } from '../../../service/tasks/attempt.ts'
-import { TaskContext } from '../../../service/tasks/task-context.ts'
+import { TaskReplay } from '../../../service/tasks/task-replay.ts'
 import { USAGE } from '../parse-report.ts'
 import { PythonAttempt } from './python-attempt.ts'
 import { errorFromPython } from './python-error.ts'
@@ -166,7 +166,7 @@ export class PythonService {
     const request = { type: 'call', method, params, caller, subject, traceId, timeoutMs }
 
     const response =
-      call.task instanceof TaskContext
+      call.task instanceof TaskReplay
         ? this.#attempt(request, call, call.task)
         : this.#link.request(request, callContext.getStore())
 
@@ -180,7 +180,7 @@ export class PythonService {
     })
   }
 
-  async #attempt(request: LinkMessage, call: MethodCall, task: TaskContext): Promise<unknown> {
+  async #attempt(request: LinkMessage, call: MethodCall, task: TaskReplay): Promise<unknown> {
     const number = ++this.#attemptCount
     const cause = callContext.getStore()
     const attempt = new PythonAttempt({

@@ -3,14 +3,14 @@ import { hash } from 'node:crypto'
 import { nextTick } from 'node:process'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Received } from '../sdk/service-client.ts'
+import type { Received } from '../sdk/json-types.ts'
 import type { Task, TaskStep } from '../sdk/task.ts'
 import {
   type AttemptEnd,
   type AttemptLink,
   type AttemptStart,
   DELAY_MS_MAX,
-  type HistoryEntry,
+  type TaskEntry,
   PROGRESS_BYTES_MAX,
   type TaskWait,
   VALUE_BYTES_MAX,
@@ -27,9 +27,9 @@ const LATE_STEP =
   'A task reached a step after it had gone to sleep, so it has not run. While a sleep or waitFor is pending, do all other work inside steps'
 
 /** The step whose function is running. */
-const currentStep = new AsyncLocalStorage<{ context: TaskContext; name: string; hasEnded: boolean }>()
+const currentStep = new AsyncLocalStorage<{ context: TaskReplay; name: string; hasEnded: boolean }>()
 
-export interface TaskContextNeeds {
+export interface TaskReplayNeeds {
   clock: Clock
   log: Logger
   link: AttemptLink
@@ -40,15 +40,15 @@ export interface TaskContextNeeds {
 }
 
 /** The `task` of one attempt. It replays saved steps, saves new ones, and decides when the handler is suspended. */
-export class TaskContext implements Task {
+export class TaskReplay implements Task {
   readonly id: string
   readonly attempt: number
-  readonly #needs: TaskContextNeeds
+  readonly #needs: TaskReplayNeeds
   readonly #start: AttemptStart
   readonly #startedMs: number
   #steps: SavedSteps | undefined
   /** Failed steps. They are saved only if the handler goes on to another step, so that a replay takes the same path. */
-  readonly #failures = new Map<string, { entry: HistoryEntry; error: unknown }>()
+  readonly #failures = new Map<string, { entry: TaskEntry; error: unknown }>()
   #failuresSaved: Promise<void> | undefined
   /** The errors of steps that would fail in the same way on every attempt. */
   readonly #savedErrors: unknown[] = []
@@ -72,7 +72,7 @@ export class TaskContext implements Task {
   #onIdle: (() => void) | undefined
   #progress: { next: string | undefined; sent: Promise<void> } | undefined
 
-  constructor(needs: TaskContextNeeds, start: AttemptStart) {
+  constructor(needs: TaskReplayNeeds, start: AttemptStart) {
     this.id = start.task
     this.attempt = start.attempt
     this.#needs = needs
@@ -190,7 +190,7 @@ export class TaskContext implements Task {
     return Math.round(this.#start.nowMs + this.#needs.clock.nowMs() - this.#startedMs)
   }
 
-  #reach(kind: HistoryEntry['kind'], written: string): ReturnType<SavedSteps['reach']> {
+  #reach(kind: TaskEntry['kind'], written: string): ReturnType<SavedSteps['reach']> {
     if (this.#abortReason) throw this.#abortReason
 
     return this.#checked(() => {
@@ -209,7 +209,7 @@ export class TaskContext implements Task {
     })
   }
 
-  async #run(name: string, work: (step: TaskStep) => unknown): Promise<HistoryEntry> {
+  async #run(name: string, work: (step: TaskStep) => unknown): Promise<TaskEntry> {
     const { id } = this
     const step: TaskStep = {
       get id() {
@@ -224,7 +224,7 @@ export class TaskContext implements Task {
       // A function that throws at once must not fail before the steps beside it have begun.
       value = await Promise.try(() => currentStep.run(running, work, step))
     } catch (error) {
-      const entry: HistoryEntry = { kind: 'step', name, startedMs, endedMs: this.#nowMs(), error: stepErrorOf(error) }
+      const entry: TaskEntry = { kind: 'step', name, startedMs, endedMs: this.#nowMs(), error: stepErrorOf(error) }
       this.#failures.set(name, { entry, error })
       this.#history.release(name)
       throw error
@@ -265,7 +265,7 @@ export class TaskContext implements Task {
     return never()
   }
 
-  async #replay({ name, error }: HistoryEntry, value: string | undefined): Promise<unknown> {
+  async #replay({ name, error }: TaskEntry, value: string | undefined): Promise<unknown> {
     await this.#history.replay(name)
     this.#moved()
     this.#needs.onProgress()
@@ -307,7 +307,7 @@ export class TaskContext implements Task {
     }
   }
 
-  async #save(entry: HistoryEntry): Promise<void> {
+  async #save(entry: TaskEntry): Promise<void> {
     this.#checked(() => this.#history.count(entry))
     this.#saving++
     try {
@@ -401,7 +401,7 @@ function never(): Promise<never> {
 
 /** Returns what a handler returns, or undefined once its task is suspended. This lets `aroundCall` release what it holds. */
 export function untilSuspended(task: Task, returned: Promise<unknown>): Promise<unknown> {
-  if (!(task instanceof TaskContext)) return returned
+  if (!(task instanceof TaskReplay)) return returned
 
   returned.catch((error: unknown) => task.uncaught(error))
   return Promise.race([returned, task.suspension()])

@@ -171,9 +171,9 @@ export interface RouteSchemas {
   'POST /api/tasks/{task}/retry': { response: typeof tasks.CHANGED_TASKS }
   'POST /api/tasks/{task}/cancel': { response: typeof tasks.CHANGED_TASKS }
   'POST /api/tasks/{task}/drop': { response: typeof tasks.CHANGED_TASKS }
-  'POST /api/tasks/retry': { body: typeof tasks.TASK_SELECTION; response: typeof tasks.CHANGED_TASKS }
-  'POST /api/tasks/cancel': { body: typeof tasks.TASK_SELECTION; response: typeof tasks.CHANGED_TASKS }
-  'POST /api/tasks/drop': { body: typeof tasks.TASK_SELECTION; response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/retry': { body: typeof tasks.TASK_CRITERIA; response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/cancel': { body: typeof tasks.TASK_CRITERIA; response: typeof tasks.CHANGED_TASKS }
+  'POST /api/tasks/drop': { body: typeof tasks.TASK_CRITERIA; response: typeof tasks.CHANGED_TASKS }
 
   'GET /api/traces': { query: typeof traces.TRACES_QUERY; response: typeof traces.KEPT_TRACES }
   'GET /api/traces/{id}': { response: typeof traces.TRACE }

@@ -16,7 +16,7 @@ import {
   statesIn,
   type TaskDetails,
   type TaskPage,
-  type TaskSelection,
+  type TaskCriteria,
   type UnknownStore,
 } from '../../tasks/contract/task-schemas.ts'
 import { HIDDEN } from '../rights/hide-names.ts'
@@ -48,7 +48,7 @@ export class TaskRequests {
     this.#owners = needs.projects.owners()
   }
 
-  async list(selection: TaskSelection, page: Parameters<TaskAdmin['list']>[1]): Promise<TaskPage> {
+  async list(selection: TaskCriteria, page: Parameters<TaskAdmin['list']>[1]): Promise<TaskPage> {
     const services = this.#servicesOf(selection, this.#visible)
     const found = await this.#needs.tasks.list(this.#searchOf(selection, { services }), page)
 
@@ -104,7 +104,7 @@ export class TaskRequests {
     await this.#needs.tasks.signal(await this.#findOwn(id, 'signal'), name, data)
   }
 
-  async changeAll(change: TaskChange, selection: TaskSelection): Promise<ChangedTasks> {
+  async changeAll(change: TaskChange, selection: TaskCriteria): Promise<ChangedTasks> {
     const own = this.#rights.own()
     const services = this.#servicesOf(selection, this.#visible)
     const { project, method } = selection
@@ -117,7 +117,7 @@ export class TaskRequests {
   }
 
   /** A project that the user may not view gets the same response as one that does not exist. */
-  #servicesOf({ project }: TaskSelection, permit: Permit): readonly string[] | undefined {
+  #servicesOf({ project }: TaskCriteria, permit: Permit): readonly string[] | undefined {
     if (project === undefined) return permit.limits?.services
     if (!permit.hasProject(project) || !this.#needs.projects.get(project))
       throw new RpcError('P2P_DEPLOY_UNKNOWN_SERVICE', `Project ${project} was not found. List them with p2p projects`)
@@ -129,7 +129,7 @@ export class TaskRequests {
     return [...this.#owners].flatMap(([service, owner]) => (owner === project ? service : []))
   }
 
-  #searchOf(selection: TaskSelection, within: Pick<TaskSearch['filter'], 'services' | 'targets'>): TaskSearch {
+  #searchOf(selection: TaskCriteria, within: Pick<TaskSearch['filter'], 'services' | 'targets'>): TaskSearch {
     const { state, method, tenant, id, node } = selection
     if (node !== undefined && !this.#needs.membership.get(node))
       throw new NetworkError('P2P_NETWORK_NODE_UNKNOWN', `Unknown node "${node}". List nodes with p2p nodes`, { node })

@@ -9,7 +9,7 @@ import {
   TASK_DETAILS,
   TASK_PAGE,
   TASK_PARAMS,
-  TASK_SELECTION,
+  TASK_CRITERIA,
   TASKS_QUERY,
 } from '../../tasks/contract/task-schemas.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -91,7 +91,7 @@ export function registerTaskRoutes(app: App, needs: RouteNeeds): void {
       operationId: `${change}Tasks`,
       summary: `${verb} all matching tasks`,
       description,
-      body: TASK_SELECTION,
+      body: TASK_CRITERIA,
       response: { 200: CHANGED_TASKS },
       handler: async (request) => {
         // An `id` is the user's own text, which may be confidential.

@@ -22,7 +22,7 @@ export function statesIn(choice: StateChoice): readonly TaskStateName[] {
 const NAME = z.string().min(1).max(128)
 const STATE = z.enum(STATE_CHOICES).describe('`unfinished` is waiting, running, sleeping or dead')
 
-export const TASK_SELECTION = z.strictObject({
+export const TASK_CRITERIA = z.strictObject({
   state: STATE,
   project: NAME.optional(),
   method: NAME.optional().describe('SERVICE or SERVICE/METHOD'),
@@ -30,9 +30,9 @@ export const TASK_SELECTION = z.strictObject({
   id: z.string().min(1).max(512).optional().describe("A task's ID, or the `id` with which it was queued"),
   node: NAME.optional().describe("Only the tasks on this node's disk, or in a database whose primary it has"),
 })
-export type TaskSelection = z.infer<typeof TASK_SELECTION>
+export type TaskCriteria = z.infer<typeof TASK_CRITERIA>
 
-export const TASKS_QUERY = TASK_SELECTION.extend({
+export const TASKS_QUERY = TASK_CRITERIA.extend({
   state: STATE.default('unfinished'),
   limit: z.coerce.number().int().min(1).max(TASKS_PER_PAGE_MAX).default(100),
   cursor: z.string().regex(TASK_CURSOR).optional().describe('`next_cursor` of the previous page'),

@@ -2,7 +2,7 @@ import { Textarea, TextInput } from '@mantine/core'
 import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import { tryParseJson } from '../../../../src/base/json/parse-json.ts'
-import type { TaskDetails, TaskSelection } from '../../../../src/tasks/contract/task-schemas.ts'
+import type { TaskDetails, TaskCriteria } from '../../../../src/tasks/contract/task-schemas.ts'
 import { call } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { formatCount } from '../format.ts'
@@ -10,7 +10,7 @@ import { formatCount } from '../format.ts'
 const DROP_EFFECT = 'A dropped task never runs and cannot be restored. Its id no longer prevents a duplicate.'
 
 /** Retries or drops all dead-lettered tasks that match the filters, and shows the result. */
-export function DeadLetterActions({ selection, count }: { selection: TaskSelection; count: number }) {
+export function DeadLetterActions({ selection, count }: { selection: TaskCriteria; count: number }) {
   const queries = useQueryClient()
   const [result, setResult] = useState<string>()
   const what = formatCount(count, 'dead-lettered task')

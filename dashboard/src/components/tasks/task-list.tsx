@@ -3,7 +3,7 @@ import { useDebouncedValue } from '@mantine/hooks'
 import { keepPreviousData, useInfiniteQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { useId } from 'react'
-import type { ListedTask, StateChoice, TaskPage, TaskSelection } from '../../../../src/tasks/contract/task-schemas.ts'
+import type { ListedTask, StateChoice, TaskPage, TaskCriteria } from '../../../../src/tasks/contract/task-schemas.ts'
 import { call, messageOf } from '../../api/http.ts'
 import { pollEvery } from '../../api/polling.ts'
 import { useFields, useSearchParams } from '../../live/search-params.ts'
@@ -60,7 +60,7 @@ export function TaskList({ project, services, mayOperate }: TaskListProps) {
     tenant: typed.tenant.trim() || undefined,
     id: typed.id.trim() || undefined,
   }
-  const selection: TaskSelection = { state, project, ...filter }
+  const selection: TaskCriteria = { state, project, ...filter }
   const query = useInfiniteQuery({
     queryKey: ['tasks', selection],
     queryFn: ({ pageParam: cursor, signal }) =>

@@ -23,7 +23,7 @@ import {
   TASK_CURSOR,
   TASK_PARAMS,
   type TaskPage,
-  type TaskSelection,
+  type TaskCriteria,
   TASKS_PER_PAGE_MAX,
 } from '../../../tasks/contract/task-schemas.ts'
 import { showCounts, showTask, showTasks, unknownText } from './tasks-output.ts'
@@ -105,7 +105,7 @@ async function listTasks(cli: CliContext, flags: FlagsOf<typeof listTasksCommand
 
 async function readPages(
   session: Session,
-  selection: TaskSelection,
+  selection: TaskCriteria,
   start: string | undefined,
   limit: number,
 ): Promise<TaskPage> {
@@ -201,7 +201,7 @@ function hasFilter({ state, project, service, method, tenant, id, node }: Filter
 }
 
 /** @throws {CliError} P2P_CLI_USAGE */
-function selectionOf(flags: FilterFlags, defaultState: StateChoice): TaskSelection {
+function selectionOf(flags: FilterFlags, defaultState: StateChoice): TaskCriteria {
   const { state = defaultState, project, service, method, tenant, id, node } = flags
   if (method !== undefined && !/^[^/]+\/[^/]+$/.test(method))
     throw usageError(`Invalid --method "${method}": expected SERVICE/METHOD, such as mail/send`)

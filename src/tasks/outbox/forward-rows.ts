@@ -122,7 +122,7 @@ function deadCopyOf(task: NewTask): NewTask {
   const reason = `A transaction queued it with the id "${request.name}", which task ${id} has with other parameters or for another tenant. Retry it to run it anyway`
   return {
     ...task,
-    id: digestOf(id, params, request.subject?.tenant),
+    id: `${id}-${digestOf(params, request.subject?.tenant).slice(0, 12)}`,
     request: { ...request, name: undefined },
     dueMs: addedMs,
     past: { seq: 0, state: 'dead', status: { addedMs, reason }, history: [] },

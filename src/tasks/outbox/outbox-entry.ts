@@ -20,7 +20,7 @@ import {
 } from '../../service/index.ts'
 import type { TaskAdmission } from '../task-admission.ts'
 import { NAME, TASK_REQUEST } from '../task-schemas.ts'
-import { digestOf, type NewTask, type TaskRequest } from '../task.ts'
+import { namedId, type NewTask, type TaskRequest } from '../task.ts'
 import type { OutboxRow } from './outbox-table.ts'
 
 const COMMON = {
@@ -103,7 +103,7 @@ function taskOf(
 
   const method = entry.kind === 'sql' ? resolveMethod(scope, entry.method) : entry.method
   const request = admitted({ method, service, name, key, targetId, subject, traceId, parentSpanId }, source)
-  const id = name === undefined ? derivedId(entry) : digestOf(scope.project, scope.id, method, name)
+  const id = name === undefined ? derivedId(entry) : namedId(scope.project, request)
   const addedMs = Math.min(entry.addedMs, nowMs)
   return { id, request, params, addedMs, dueMs: addedMs + entry.delayMs }
 }

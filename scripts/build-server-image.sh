@@ -18,7 +18,7 @@ mount -t proc proc root/proc
 printf '#!/bin/sh\nexit 101\n' | install /dev/stdin root/usr/sbin/policy-rc.d
 apt_install user-mode-linux kmod systemd-sysv udev dbus apparmor openssh-server ca-certificates curl e2fsprogs iproute2 procps ufw
 chroot root apt-get clean
-apt_install --download-only docker.io docker-cli docker-compose restic bubblewrap git git-lfs libatomic1 nftables
+apt_install --download-only docker.io docker-cli docker-compose restic bubblewrap git git-lfs libatomic1 nftables postgresql
 mkdir root/srv/packages
 mv root/var/cache/apt/archives/*.deb root/srv/packages
 (cd root/srv/packages && dpkg-scanpackages . >Packages)

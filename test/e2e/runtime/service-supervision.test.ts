@@ -247,7 +247,7 @@ describe('a service that misbehaves', () => {
     const red = own.find(isRed)
     const structured = own.find(({ message }) => message === 'kept')
     assert.ok((long?.message.length ?? 0) < 20_000)
-    assert.equal(red?.message, 'red\\u0000')
+    assert.equal(red?.message, 'red')
     assert.deepEqual([structured?.level, structured?.fields], ['ERROR', { code: 7 }])
     assert.equal(await node.call('noisy/flood', {}, 60_000), 'done')
     assert.equal(await node.call('noisy/log', {}, 60_000), 'done')

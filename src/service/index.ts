@@ -57,7 +57,7 @@ export { isPythonService, PYTHON_MAIN } from './definition/python-service.ts'
 export { isWholeSite } from './definition/site.ts'
 export { isWebAppManifest } from './definition/web-app-manifest.ts'
 export { defineService, type ServiceDefinition } from './sdk/define-service.ts'
-export { method, type MethodCall } from './sdk/method.ts'
+export { type AnyMethodDefinition, method, type MethodCall } from './sdk/method.ts'
 export {
   type StandaloneCall,
   StandaloneService,

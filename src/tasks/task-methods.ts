@@ -1,5 +1,5 @@
 import type { NodeId } from '../base/cluster/identity.ts'
-import { method, requireService } from '../service/index.ts'
+import { type AnyMethodDefinition, method, requireService } from '../service/index.ts'
 import { ADMIN_REQUEST, serveAdmin } from './admin/node-admin.ts'
 import { ERASE_TASKS, MOVE_TASKS } from './contract/task-transfer.ts'
 import type { NodeTasks } from './node-tasks.ts'
@@ -14,7 +14,7 @@ import { BULK_MS_MAX, userMethods } from './user-methods.ts'
 const BETWEEN_NODES = { public: true, callers: [], timeoutMs: BULK_MS_MAX } as const
 
 /** Defines the methods for tasks of the built-in `system` service. */
-export function taskMethods(tasks: NodeTasks, nodeId: NodeId) {
+export function taskMethods(tasks: NodeTasks, nodeId: NodeId): Record<string, AnyMethodDefinition> {
   return { ...serviceMethods(tasks), ...userMethods(tasks.queues, nodeId), ...nodeMethods(tasks, nodeId) }
 }
 

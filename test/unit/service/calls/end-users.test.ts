@@ -16,7 +16,7 @@ import {
   type ServiceDefinition,
   type ServiceRuntime,
 } from '../../../../src/service/sdk/index.ts'
-import { type NodeTasks, taskMethods } from '../../../../src/tasks/index.ts'
+import { type NodeTasks, serviceMethods } from '../../../../src/tasks/index.ts'
 import type { TaskRequest } from '../../../../src/tasks/task.ts'
 import { isLeftOut } from '../../../e2e/support/left-out.ts'
 import { fc } from '../../../support/fast-check.ts'
@@ -132,7 +132,7 @@ class World {
       return 'n1:1'
     }
 
-    const { keep_call } = taskMethods({ queue } as unknown as NodeTasks, 'n1')
+    const { keep_call } = serviceMethods({ queue } as unknown as NodeTasks)
     return defineService({ name: 'system', description: '', methods: { keep_call } })
   }
 

@@ -1,7 +1,13 @@
 import type { AuditTrail } from '../../../../src/base/logging/audit.ts'
 import type { NodeId, NodeIdentity, NodeRole, Principal } from '../../../../src/base/cluster/identity.ts'
 import { type Logger, silentLogger } from '../../../../src/base/logging/log.ts'
-import type { Member, MemberEvent, MemberStatus, ServiceRecord } from '../../../../src/base/cluster/member.ts'
+import {
+  type Member,
+  type MemberEvent,
+  type MemberStatus,
+  PUBLISHED_FEATURES,
+  type ServiceRecord,
+} from '../../../../src/base/cluster/member.ts'
 import type { Random } from '../../../../src/base/random.ts'
 import type { PeerTarget } from '../../../../src/base/cluster/peer.ts'
 import { systemFiles } from '../../../../src/platform/index.ts'
@@ -61,6 +67,7 @@ export class StubMembership implements DiallableMembership {
       addresses: ['127.0.0.1:1'],
       services,
       labels: {},
+      features: PUBLISHED_FEATURES,
       capacity: { cpus: 1, memoryBytes: 1 },
       certificateSerial: '01',
       startedAtMs: 0,

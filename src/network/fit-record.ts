@@ -99,8 +99,8 @@ function take(
   return drafts
 }
 
-/** The service without its methods and description. Private methods and former names stay out, and their callers try them. */
-function shellOf({ idempotent, privateMethods, formerNames: _, ...service }: ServiceRecord): ServiceRecord {
+/** The service without its methods and description. Private methods stay out, and their callers try them. */
+function shellOf({ idempotent, privateMethods, ...service }: ServiceRecord): ServiceRecord {
   return {
     ...service,
     description: '',

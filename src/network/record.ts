@@ -60,7 +60,7 @@ const nodeRecord = z.object({
         ports: z.record(z.string().max(63), z.array(z.int().min(1).max(65_535)).max(SERVICE_PORTS_MAX)).optional(),
         methods: z.array(z.string().max(128)).max(512),
         privateMethods: z.array(z.string().max(128)).max(512).optional(),
-        formerNames: z.array(z.string().max(128)).max(512).optional(),
+        formerNames: z.record(z.string().max(128), z.string().max(128)).optional(),
         hasMoreMethods: z.literal(true).optional(),
         idempotent: z.array(z.string().max(128)).max(512).optional(),
         events: z.array(z.string().max(136)).max(64).optional(),

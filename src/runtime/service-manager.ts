@@ -439,7 +439,9 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
     const advertised = methods.filter(({ isPublic }) => isPublic || !isBuiltin)
     const idempotent = advertised.filter(({ isIdempotent }) => isIdempotent)
     const privateMethods = advertised.filter(({ isPublic }) => !isPublic).flatMap(namesOf)
-    const formerNames = advertised.flatMap((method) => method.formerNames ?? [])
+    const formerNames = advertised.flatMap(({ name, formerNames: names = [] }) =>
+      names.map((former): [string, string] => [former, name]),
+    )
     const scope = this.scopes.of(service.name)
     const isExpected = !(service instanceof InstancePool && (service.isStopped || service.spec.instances === 0))
     const events = this.#events.patternsOf(service.name, isExpected)
@@ -449,7 +451,7 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
       ...record,
       ...(record.methods.length === 0 && this.#expected.has(service.name) && WAITS_HERE),
       ...(idempotent.length > 0 && { idempotent: idempotent.flatMap(namesOf) }),
-      ...(formerNames.length > 0 && { formerNames }),
+      ...(formerNames.length > 0 && { formerNames: Object.fromEntries(formerNames) }),
       ...(privateMethods.length > 0 && { privateMethods }),
       ...(events.length > 0 && { events }),
       ...(events.length > 0 && scope && { scope: publicScope(scope) }),

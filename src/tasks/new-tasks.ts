@@ -8,6 +8,7 @@ import { type Clock, delay } from '../base/time.ts'
 import { newSpanId, parseMethodName } from '../rpc/index.ts'
 import { bytesInMessage, type ServiceScopes, TASK_BYTES_MAX } from '../service/index.ts'
 import type { TaskDestination } from './contract/task-transfer.ts'
+import type { MethodNames } from './method-names.ts'
 import { sendToOlderNode } from './older-nodes.ts'
 import type { RequestLimit, StoreRequests } from './store-requests.ts'
 import type { TaskAdmission } from './task-admission.ts'
@@ -38,6 +39,7 @@ export interface NewTasksNeeds {
   scopes: Pick<ServiceScopes, 'of' | 'tasksOf' | 'onPlan'>
   admission: TaskAdmission
   requests: StoreRequests
+  names: Pick<MethodNames, 'othersOf'>
 }
 
 /** A store as the plan names it. A database has no node while it has no primary. */
@@ -100,10 +102,8 @@ export class NewTasks {
       try {
         if (nodeId === undefined) throw new Error('it is not on any node')
 
-        const isInFormer = isNamed && (await this.#offerToFormer(origin, tasks, deadlineMs))
-        return isInFormer
-          ? tasks.map(({ id }) => id)
-          : await this.#send(origin, { nodeId, database }, tasks, { isFirstTry, isNamed, deadlineMs })
+        const earlier = isNamed ? await this.#joinEarlier(origin, tasks, deadlineMs) : undefined
+        return earlier ?? (await this.#send(origin, { nodeId, database }, tasks, { isFirstTry, isNamed, deadlineMs }))
       } catch (error) {
         if (isFinal(error)) throw error
 
@@ -150,22 +150,54 @@ export class NewTasks {
     }
   }
 
-  /** While tasks are moving, one with the same ID or key may still be in its former store. One that cannot be reached is passed over. */
-  async #offerToFormer(origin: string, tasks: NewTask[], deadlineMs: number): Promise<boolean> {
+  /** Returns the ID of the task that has this one's `id` under another name of its method. @throws {P2PError} */
+  async earlierIdOf(task: NewTask): Promise<string | undefined> {
+    const { clock, names, scopes } = this.#needs
+    const { service, method, name } = task.request
+    if (name === undefined) return undefined
+
+    for (const other of names.othersOf(method)) {
+      // Without its key, a store takes it only if it already has it.
+      const request = { ...task.request, method: other, key: undefined }
+      const id = namedId(scopes.of(service)?.project, request)
+      if (await this.#offer(service, [{ ...task, id, request }], clock.nowMs() + STORE_MS_MAX, true)) return id
+    }
+    return undefined
+  }
+
+  /** A task with the same `id` or `key` may be in a store that it is leaving, or have another name of its method. @returns the IDs, if that was so */
+  async #joinEarlier(origin: string, tasks: NewTask[], deadlineMs: number): Promise<string[] | undefined> {
+    const [task] = tasks
+    const others = task && !task.past && tasks.length === 1 ? this.#needs.names.othersOf(task.request.method) : []
+    const earlierId = task && others.length > 0 ? await this.earlierIdOf(task) : undefined
+    if (earlierId !== undefined) return [earlierId]
+
+    for (const keyMethod of task?.request.key === undefined ? [] : others) {
+      const sharing = tasks.map((each) => ({ ...each, request: { ...each.request, keyMethod } }))
+      if (await this.#offer(origin, sharing, deadlineMs, true)) return tasks.map(({ id }) => id)
+    }
+    return (await this.#offer(origin, tasks, deadlineMs, false)) ? tasks.map(({ id }) => id) : undefined
+  }
+
+  /** Stores the tasks in a store that has their ID or key. A former store that cannot be reached is passed over. */
+  async #offer(origin: string, tasks: NewTask[], deadlineMs: number, includesCurrent: boolean): Promise<boolean> {
     const { clock, membership, requests, scopes } = this.#needs
     const limit = (): RequestLimit => ({ timeoutMs: deadlineMs - clock.nowMs(), signal: new AbortController().signal })
+    const add = (to: TaskDestination): Promise<boolean> => requests.add(to, tasks, { isOnlyIfKnown: true }, limit)
 
     for (const { nodeId, database } of formerStoresOf(scopes.tasksOf(origin))) {
       if (nodeId === undefined || !isOnline(membership.get(nodeId))) continue
 
-      const isAdded = await requests
-        .add({ nodeId, database }, tasks, { isOnlyIfKnown: true }, limit)
-        .catch((error: unknown) => {
-          if (isFinal(error)) throw error
-        })
+      const isAdded = await add({ nodeId, database }).catch((error: unknown) => {
+        if (isFinal(error)) throw error
+      })
       if (isAdded) return true
     }
-    return false
+    if (!includesCurrent) return false
+
+    const { nodeId, database } = this.#storeOf(origin, true)
+    if (nodeId === undefined) throw unconfirmed({ nodeId, database }, 'it is not on any node', false)
+    return add({ nodeId, database })
   }
 }
 

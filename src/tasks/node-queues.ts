@@ -23,8 +23,8 @@ export interface NodeQueuesNeeds extends Pick<QueueKeeperNeeds, 'clock' | 'rando
   admission: TaskAdmission
   disk: TaskDisk
   /** Opens the tasks of a project in a database that runs on this node. In the cluster's own, the service's name stands for all projects. */
-  openDatabase(service: string, project: string, signal: AbortSignal): Promise<TaskStore>
-  send(nodeId: NodeId, order: RunOrder): Promise<RunAnswer>
+  openDatabase: (service: string, project: string, signal: AbortSignal) => Promise<TaskStore>
+  send: (nodeId: NodeId, order: RunOrder) => Promise<RunAnswer>
 }
 
 export interface OpenDatabase {

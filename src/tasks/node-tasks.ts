@@ -6,6 +6,7 @@ import { waitAtMost } from '../base/time.ts'
 import { type PublishedEvent, serviceOf, type ServiceScopes } from '../service/index.ts'
 import type { TaskHoldings } from './contract/task-holdings.ts'
 import type { TaskErasure, TaskMove } from './contract/task-transfer.ts'
+import { MethodNames } from './method-names.ts'
 import { NewTasks } from './new-tasks.ts'
 import { NodeQueues, type NodeQueuesNeeds, type OpenDatabase } from './node-queues.ts'
 import { takeFromOlderNode } from './older-nodes.ts'
@@ -60,6 +61,7 @@ export class NodeTasks implements Component {
   readonly #nodeId: NodeId
   readonly #admission: TaskAdmission
   readonly #origins: RecentOrigins
+  readonly #names: MethodNames
   readonly #started = Promise.withResolvers<void>()
   readonly #closing = new AbortController()
   readonly #unsubscribe: (() => void)[] = []
@@ -73,12 +75,14 @@ export class NodeTasks implements Component {
     const started = this.#started.promise
     const queues = new NodeQueues({ ...needs, admission, started, send: (to, order) => this.#order(to, order) }, nodeId)
     const requests = new StoreRequests({ ...needs, queues, origins }, identity)
-    const newTasks = new NewTasks({ ...needs, admission, requests }, nodeId)
+    const names = new MethodNames(needs.membership)
+    const newTasks = new NewTasks({ ...needs, admission, requests, names }, nodeId)
 
     this.#needs = needs
     this.#nodeId = nodeId
     this.#admission = admission
     this.#origins = origins
+    this.#names = names
     this.queues = queues
     this.requests = requests
     this.newTasks = newTasks
@@ -92,6 +96,7 @@ export class NodeTasks implements Component {
     const { scopes } = this.#needs
     this.#unsubscribe.push(
       this.#admission.follow(),
+      this.#names.follow(),
       this.runner.follow(),
       scopes.onPlan(() => this.queues.followPlan()),
       scopes.onPlan(() => this.outboxes.followPlan()),

@@ -23,6 +23,7 @@ export const TASK_REQUEST = z.object({
   isForeign: z.boolean().optional(),
   name: USER_TEXT.optional(),
   key: USER_TEXT.optional(),
+  keyMethod: NAME.optional(),
   subject: z.object({ user: SUBJECT_TEXT, tenant: SUBJECT_TEXT, language: SUBJECT_TEXT }).partial().optional(),
   traceId: z.string().regex(/^[\da-f]{32}$/),
   parentSpanId: z

@@ -22,6 +22,8 @@ export interface TaskRequest {
   /** The options `id` and `key`, as the user wrote them. */
   name?: string | undefined
   key?: string | undefined
+  /** Another name of its method, if it shares its key with tasks that were queued under that name. */
+  keyMethod?: string | undefined
   subject?: Subject | undefined
   /** Trace ID shared by all attempts. */
   traceId: string
@@ -155,12 +157,12 @@ export function tenantColumn(tenant: string | undefined): string {
 }
 
 /** Returns the column that tasks with one key share. Projects may choose the same keys. */
-export function keyColumn({ projectId, method, key }: TaskRequest): string {
-  return key === undefined ? '' : digestOf(projectId, method, key)
+export function keyColumn({ projectId, method, key, keyMethod = method }: TaskRequest): string {
+  return key === undefined ? '' : digestOf(projectId, keyMethod, key)
 }
 
 /** Returns the first line of an error, for lists and logs. */
 export function reasonOf({ name, code, message }: TaskError): string {
   const label = code?.startsWith('P2P_') ? undefined : (code ?? (name === 'Error' ? undefined : name))
-  return label === undefined ? message : `${label}: ${message}`
+  return label === undefined || message.startsWith(label) ? message : `${label}: ${message}`
 }

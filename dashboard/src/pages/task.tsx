@@ -129,5 +129,5 @@ function factsOf(task: TaskDetails): [string, ReactNode][] {
     ['Failed attempts', task.attempts],
     ['Stored', task.database === undefined ? `on ${task.node_id}` : `in ${task.database}`],
   ]
-  return facts.filter(([, value]) => value)
+  return facts.filter(([, value]) => Boolean(value))
 }

@@ -16,8 +16,8 @@ export interface ServiceRecord {
   methods: string[]
   /** The methods that are not public. On other nodes, only the service itself and its project may call them. */
   privateMethods?: string[]
-  /** Those of `methods` and `privateMethods` that are former names of other methods. Calls are routed by them, and lists omit them. */
-  formerNames?: string[]
+  /** Those of `methods` and `privateMethods` that are former names, each with its method's current name. Calls are routed by them, and lists omit them. */
+  formerNames?: Record<string, string>
   /** Set if `methods` was truncated to fit into the node record. Callers must then ask the node whether an unlisted method exists. */
   hasMoreMethods?: true
   /** The `methods` that are safe to run twice. Calls to them are retried after a failure in transit. */
@@ -35,7 +35,7 @@ export interface ServiceRecord {
 
 /** Lists the public methods of a service, without their former names. */
 export function currentMethodsOf({ methods, formerNames }: Pick<ServiceRecord, 'methods' | 'formerNames'>): string[] {
-  return formerNames ? methods.filter((name) => !formerNames.includes(name)) : methods
+  return formerNames ? methods.filter((name) => !Object.hasOwn(formerNames, name)) : methods
 }
 
 /** Maximum number of named ports per service, and of instances per port, in a node's gossip record. */

@@ -1,3 +1,4 @@
+import { RpcError } from '../../base/errors.ts'
 import type { CallOptions, ServiceProxy } from '../sdk/service-proxy.ts'
 import type { TaskClient, TaskInfo } from '../sdk/task.ts'
 
@@ -15,7 +16,16 @@ export function createTaskClient(proxy: () => ServiceProxy): TaskClient {
       const { result } = (await use({ action: 'result', task }, options)) as TaskInfo
       return result as Result
     },
-    signal: async (task, name, data) => void (await use({ action: 'signal', task, name, data })),
-    cancel: (task) => use({ action: 'cancel', task }) as Promise<boolean>,
+    signal: async (task, name, data, ...more) =>
+      void (await use({ action: 'signal', task, name, data }, noOptions('signal', more))),
+    cancel: async (task, ...more) => use({ action: 'cancel', task }, noOptions('cancel', more)) as Promise<boolean>,
   }
+}
+
+/** An ignored `transaction` would let the change take effect after a rollback. `Array.map` passes a number. */
+function noOptions(method: string, [options]: readonly unknown[]): undefined {
+  if (typeof options !== 'object') return undefined
+
+  const message = `tasks.${method} takes no options. To make it depend on a transaction, queue a task in that transaction, and let the task call it`
+  throw new RpcError('P2P_RPC_INVALID_PARAMS', message)
 }

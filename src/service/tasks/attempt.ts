@@ -76,7 +76,7 @@ export type AttemptEnd =
 export interface AttemptLink {
   /** Resolves when the entry is durable. Rejects if the queue no longer wants this attempt. */
   save(entry: TaskEntry): Promise<void>
-  progress(value: string): Promise<void>
+  progress: (value: string) => Promise<void>
   /** Called when the method's `timeoutMs` has passed, although the handler goes on. */
   timedOut(): void
 }

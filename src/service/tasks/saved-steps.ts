@@ -15,23 +15,26 @@ const SPLIT_IT = 'Split the work: let a task do one part, and queue another task
 /** A task's history as one attempt sees it. It knows which names the handler has used, and which signals it has taken. */
 export class SavedSteps {
   readonly #saved = new Map<string, { entry: TaskEntry; position: number }>()
-  /** The signals that no `waitFor` has taken yet, by name and in the order of their arrival. */
-  readonly #signals: Map<string, TaskEntry[]>
+  /** The signals that no `waitFor` has taken yet, in the order of their arrival. */
+  readonly signals: TaskEntry[]
+  /** The signal that each saved wait has taken. */
+  readonly #taken = new Map<TaskEntry, TaskEntry | undefined>()
   readonly #used = new Set<string>()
   readonly #waitCounts = new Map<string, number>()
-  readonly #history: readonly TaskEntry[]
-  #turns: { atMs: number; position: number; resolve: () => void }[] = []
+  #turns: { position: number; resolve: () => void }[] = []
   #bytes: number
 
   constructor({ history, params }: AttemptStart) {
-    this.#history = history
     this.#bytes = history.reduce((sum, entry) => sum + bytesOfEntry(entry), bytesInMessage(params))
-    this.#signals = Map.groupBy(
-      history.filter(({ kind }) => kind === 'signal'),
-      ({ name }) => name,
-    )
-    for (const [position, entry] of history.entries())
-      if (entry.kind !== 'signal') this.#saved.set(entry.name, { entry, position })
+    this.signals = history.filter(({ kind }) => kind === 'signal')
+    const signalNames = new Set(this.signals.map(({ name }) => name))
+
+    for (const [position, entry] of history.entries()) {
+      const { kind, name, isTimedOut } = entry
+      if (kind !== 'signal') this.#saved.set(keyOf(kind, name), { entry, position })
+      if (kind === 'wait' && !isTimedOut)
+        this.#taken.set(entry, this.takeSignal(signalNames.has(name) ? name : name.replace(/ \(\d+\)$/, '')))
+    }
   }
 
   /**
@@ -46,23 +49,30 @@ export class SavedSteps {
       )
 
     const name = kind === 'wait' ? this.#nameOfWait(written) : written
-    if (this.#used.has(name))
+    const key = keyOf(kind, name)
+    if (this.#used.has(key))
       throw misuseError(`Two steps are named "${name}". Give each its own name. In a loop, add the item's ID to it`)
     if (this.#used.size >= STEPS_MAX) throw misuseError(`A task can have at most ${STEPS_MAX} steps. ${SPLIT_IT}`)
-    this.#used.add(name)
+    this.#used.add(key)
 
-    const saved = this.#saved.get(name)?.entry
+    const saved = this.#saved.get(key)?.entry
     if (!saved || saved.kind === kind) return { name, saved }
     throw misuseError(`"${name}" is saved as a ${saved.kind}, but the code now makes it a ${kind}. Give it a new name`)
   }
 
   /** Lets the handler try a step again that has just failed. */
   release(name: string): void {
-    this.#used.delete(name)
+    this.#used.delete(keyOf('step', name))
   }
 
   takeSignal(name: string): TaskEntry | undefined {
-    return this.#signals.get(name)?.shift()
+    const index = this.signals.findIndex((signal) => signal.name === name)
+    return index === -1 ? undefined : this.signals.splice(index, 1)[0]
+  }
+
+  /** Returns the JSON that a saved step or wait has returned. */
+  valueOf(saved: TaskEntry): string | undefined {
+    return (this.#taken.get(saved) ?? saved).value
   }
 
   /** Counts an entry that is about to be saved. @throws {RpcError} P2P_TASK_INVALID if the task would be too large */
@@ -75,21 +85,13 @@ export class SavedSteps {
   }
 
   /** Resolves for a saved entry. Entries that are reached together resolve in their first order, so that `Promise.race` has the same winner. */
-  replay(name: string): Promise<void> {
-    return this.#inOrder(0, this.#saved.get(name)?.position ?? 0)
-  }
-
-  /** Resolves for a wait that is over, but not saved yet. Of those that are reached together, the one that ended first resolves first. */
-  turnOf(endedMs: number, signal: TaskEntry | undefined): Promise<void> {
-    return this.#inOrder(endedMs, signal ? this.#history.indexOf(signal) : 0)
-  }
-
-  #inOrder(atMs: number, position: number): Promise<void> {
+  replay({ kind, name }: TaskEntry): Promise<void> {
+    const position = this.#saved.get(keyOf(kind, name))?.position ?? 0
     return new Promise((resolve) => {
-      if (this.#turns.push({ atMs, position, resolve }) > 1) return
+      if (this.#turns.push({ position, resolve }) > 1) return
 
       queueMicrotask(() => {
-        const turns = this.#turns.sort((a, b) => a.atMs - b.atMs || a.position - b.position)
+        const turns = this.#turns.sort((a, b) => a.position - b.position)
         this.#turns = []
         for (const each of turns) each.resolve()
       })
@@ -101,4 +103,9 @@ export class SavedSteps {
     this.#waitCounts.set(signal, count)
     return count === 1 ? signal : `${signal} (${count})`
   }
+}
+
+/** A wait is named after its signal, so a step may have the same name. */
+function keyOf(kind: TaskEntry['kind'], name: string): string {
+  return `${kind === 'wait' ? kind : 'step'} ${name}`
 }

@@ -40,6 +40,13 @@ export function stepErrorOf(thrown: unknown): TaskError {
   }
 }
 
+/** Describes the saved failure of a step that the handler has thrown on, and says why no retry helps. */
+export function savedFailureOf(step: string, thrown: unknown): TaskError {
+  const error = taskErrorOf(thrown)
+  const advice = `Step "${step}" is not retried, because other steps ran after it had failed. To run it again, rename it and retry the task`
+  return { ...error, message: `${cutText(error.message, ERROR_CHARACTERS_MAX - advice.length - 2)}. ${advice}` }
+}
+
 /** Recreates the error of a step whose failure is saved. Its class is lost, unless that is `ServiceError`. */
 export function errorOfStep({ name, message, code, ownMessage = message, reason }: TaskError): Error {
   if (name === SERVICE_ERROR_NAME) return new ServiceError(code ?? '', ownMessage)

@@ -17,7 +17,7 @@ import {
   VALUE_BYTES_MAX,
 } from './attempt.ts'
 import { TaskReplay, type TaskReplayNeeds } from './task-replay.ts'
-import { taskErrorOf } from './task-error.ts'
+import { savedFailureOf, taskErrorOf } from './task-error.ts'
 import { storedText, UnstorableValue } from './task-value.ts'
 
 /** The errors of the task's own call that a retry cannot fix. Those of a nested call have another code by then. */
@@ -34,7 +34,7 @@ export interface TaskHostNeeds extends Pick<TaskReplayNeeds, 'whenOvertaken'> {
   random: Random
   log: Logger
   /** @param name as `service/method` */
-  find(name: string): LocalMethod | undefined
+  find: (name: string) => LocalMethod | undefined
 }
 
 interface Running {
@@ -158,8 +158,10 @@ export class TaskHost implements AttemptHost {
       return { type: 'failed', error: refusalOf(thrown.error), callerMessage: thrown.error.message, isPermanent: true }
 
     const forCaller = this.#errors.of(thrown, invocation)
-    const isPermanent = thrown === context.misuse || context.isSavedError(thrown) || PERMANENT.has(forCaller.code)
-    return { type: 'failed', error: taskErrorOf(thrown), callerMessage: messageOf(forCaller), isPermanent }
+    const step = context.stepOfSavedError(thrown)
+    const isPermanent = thrown === context.misuse || step !== undefined || PERMANENT.has(forCaller.code)
+    const error = step === undefined ? taskErrorOf(thrown) : savedFailureOf(step, thrown)
+    return { type: 'failed', error, callerMessage: messageOf(forCaller), isPermanent }
   }
 
   /** The attempt goes on until its handler returns, because the next one must not overlap it. */
@@ -176,7 +178,7 @@ export class TaskHost implements AttemptHost {
         continue
       }
 
-      const message = `${name} did not finish or save a step within ${descriptor.timeoutMs} ms. Raise its timeoutMs, or split its work into steps`
+      const message = `${name} did not finish or save a step within ${descriptor.timeoutMs} ms. Raise its timeoutMs (in Python, timeout), or split its work into steps`
       running.isTimedOut = true
       attempt.link.timedOut()
       abort(running, new RpcError('P2P_RPC_DEADLINE_EXCEEDED', message, { method: name }))

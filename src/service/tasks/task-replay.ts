@@ -12,9 +12,9 @@ import {
   DELAY_MS_MAX,
   type TaskEntry,
   PROGRESS_BYTES_MAX,
-  type TaskWait,
   VALUE_BYTES_MAX,
 } from './attempt.ts'
+import { type DueWait, nextDue, type PendingWait } from './pending-waits.ts'
 import { SavedSteps } from './saved-steps.ts'
 import { errorOfStep, misuseError, stepErrorOf } from './task-error.ts'
 import { storedText, storedValue } from './task-value.ts'
@@ -50,15 +50,17 @@ export class TaskReplay implements Task {
   /** Failed steps. They are saved only if the handler goes on to another step, so that a replay takes the same path. */
   readonly #failures = new Map<string, { entry: TaskEntry; error: unknown }>()
   #failuresSaved: Promise<void> | undefined
-  /** The errors of steps that would fail in the same way on every attempt. */
-  readonly #savedErrors: unknown[] = []
-  readonly #waits: TaskWait[] = []
+  /** The errors of steps that would fail in the same way on every attempt, with the steps' names. */
+  readonly #savedErrors = new Map<unknown, string>()
+  #waits: PendingWait[] = []
   /** The number of steps that are running or being saved. */
   #busy = 0
   #saving = 0
-  /** Counts the steps that have begun or ended. */
+  /** Counts all changes, so that a decision is dropped if another change has come before it. */
   #moves = 0
-  #isOvertaken = false
+  /** Counts the steps and waits that have ended. */
+  #round = 0
+  #isEndingWait = false
   #isKeptAwake = false
   #isHandingOver = false
   #hasStoppedAtStep = false
@@ -80,12 +82,18 @@ export class TaskReplay implements Task {
     this.#startedMs = needs.clock.nowMs()
   }
 
-  async step<Value>(written: string, work: (step: TaskStep) => Value): Promise<Received<Awaited<Value>>> {
+  async step<Value>(
+    written: string,
+    work: (step: TaskStep) => Value,
+    ...more: unknown[]
+  ): Promise<Received<Awaited<Value>>> {
     if (this.#hasEnded) return this.#tooLate()
 
     const { name, saved } = this.#reach('step', written)
     if (typeof work !== 'function') throw this.#misused(misuseError(`Step "${name}" needs a function to run`))
-    if (saved) return (await this.#replay(saved, saved.value)) as Received<Awaited<Value>>
+    if (more.length > 0)
+      throw this.#misused(misuseError(`Step "${name}" takes no options. Set "retry" and "timeoutMs" on its method`))
+    if (saved) return (await this.#replay(saved)) as Received<Awaited<Value>>
     if (this.#isHandingOver) return this.#stopAtStep()
 
     const text = await this.#whileBusy(async () => {
@@ -131,8 +139,7 @@ export class TaskReplay implements Task {
   /** Keeps sleeps and waits from suspending the task, while a handler in another process may still begin further steps. */
   keepAwake(isKeptAwake: boolean): void {
     this.#isKeptAwake = isKeptAwake
-    this.#moves++
-    this.#suspendWhenIdle()
+    this.#goOnWhenIdle()
   }
 
   /** Called for each item of a stream in another process. */
@@ -163,9 +170,9 @@ export class TaskReplay implements Task {
     return this.#misuse
   }
 
-  /** Whether the handler has thrown the error of a step that will not run again. */
-  isSavedError(error: unknown): boolean {
-    return this.#savedErrors.includes(error)
+  /** Returns the name of the step that has failed with this error, if that step will not run again. */
+  stepOfSavedError(error: unknown): string | undefined {
+    return this.#savedErrors.get(error)
   }
 
   /** Notes that the handler has not caught an error, although `aroundCall` has not returned yet. */
@@ -203,8 +210,8 @@ export class TaskReplay implements Task {
         )
 
       const reached = this.#history.reach(kind, written)
-      this.#failures.delete(reached.name)
-      this.#moves++
+      if (kind !== 'wait') this.#failures.delete(reached.name)
+      this.#goOnWhenIdle()
       return reached
     })
   }
@@ -240,39 +247,51 @@ export class TaskReplay implements Task {
     if (this.#hasEnded) return this.#tooLate()
 
     const { name, saved } = this.#reach(kind, written)
-    const signal = kind === 'wait' && !saved?.isTimedOut ? this.#history.takeSignal(written) : undefined
-    if (saved) return this.#replay(saved, signal?.value)
-
-    const nowMs = this.#nowMs()
-    const begun = this.#start.waits.find((wait) => wait.name === name)
-    const isOver = (begun?.untilMs ?? Infinity) <= this.#start.nowMs
-    if (signal || isOver) {
-      const isTimedOut = kind === 'wait' && !signal ? true : undefined
-      await this.#whileBusy(async () => {
-        await this.#history.turnOf(signal?.endedMs ?? begun?.untilMs ?? nowMs, signal)
-        await this.#save({ kind, name, startedMs: begun?.sinceMs ?? nowMs, endedMs: nowMs, isTimedOut })
-      })
-      return this.#hasStoppedAtStep ? never() : storedValue(signal?.value)
-    }
-
+    if (saved) return this.#replay(saved)
     if (this.#waits.length >= WAITS_MAX)
       throw this.#misused(misuseError(`A task can have at most ${WAITS_MAX} sleeps and waits at the same time`))
+
+    const signal = kind === 'wait' ? written : undefined
+    const sinceMs = this.#nowMs()
+    const begun = this.#start.waits.find((wait) => wait.name === name && wait.signal === signal)
+    const wait = begun ?? { name, signal, sinceMs, untilMs: limitMs === undefined ? undefined : sinceMs + limitMs }
     if (this.#failures.size > 0) await this.#whileBusy(async () => {})
 
-    const untilMs = limitMs === undefined ? undefined : nowMs + limitMs
-    this.#waits.push(begun ?? { name, signal: kind === 'wait' ? written : undefined, sinceMs: nowMs, untilMs })
-    this.#suspendWhenIdle()
-    return never()
+    const outcome = Promise.withResolvers()
+    this.#waits.push({ wait, round: this.#round, outcome })
+    this.#goOnWhenIdle()
+    return outcome.promise
   }
 
-  async #replay({ name, error }: TaskEntry, value: string | undefined): Promise<unknown> {
-    await this.#history.replay(name)
+  /** Waits end one at a time, and the handler reacts to each before the next, so that it can begin a newer wait for a signal. */
+  async #endWait({ pending, signal }: DueWait): Promise<void> {
+    const { wait, outcome } = pending
+    const kind = wait.signal === undefined ? 'sleep' : 'wait'
+    const isTimedOut = kind === 'wait' && !signal ? true : undefined
+    this.#waits = this.#waits.filter((each) => each !== pending)
+    if (signal) this.#history.takeSignal(signal.name)
+
+    this.#isEndingWait = true
+    try {
+      await this.#whileBusy(() =>
+        this.#save({ kind, name: wait.name, startedMs: wait.sinceMs, endedMs: this.#nowMs(), isTimedOut }),
+      )
+      if (!this.#hasStoppedAtStep) outcome.resolve(storedValue(signal?.value))
+    } catch (error) {
+      outcome.reject(error)
+    }
+    this.#isEndingWait = false
+  }
+
+  async #replay(saved: TaskEntry): Promise<unknown> {
+    const { name, error } = saved
+    await this.#history.replay(saved)
     this.#moved()
     this.#needs.onProgress()
-    if (!error) return storedValue(value)
+    if (!error) return storedValue(this.#history.valueOf(saved))
 
     const thrown = errorOfStep(error)
-    this.#savedErrors.push(thrown)
+    this.#savedErrors.set(thrown, name)
     throw thrown
   }
 
@@ -302,7 +321,7 @@ export class TaskReplay implements Task {
 
       this.#failures.delete(entry.name)
       this.#history.reach('step', entry.name)
-      this.#savedErrors.push(error)
+      this.#savedErrors.set(error, entry.name)
       await this.#save(entry)
     }
   }
@@ -322,38 +341,48 @@ export class TaskReplay implements Task {
   }
 
   #moved(): void {
-    this.#moves++
-    this.#isOvertaken ||= this.#waits.length > 0
+    this.#round++
     if (this.#busy === 0) this.#onIdle?.()
-    this.#suspendWhenIdle()
+    this.#goOnWhenIdle()
   }
 
   #stopAtStep(): Promise<never> {
     this.#hasStoppedAtStep = true
-    this.#suspendWhenIdle()
+    this.#goOnWhenIdle()
     return never()
   }
 
-  #suspendWhenIdle(): void {
+  /** Once the handler can begin nothing more, ends a wait that is over, or else suspends the task. */
+  #goOnWhenIdle(): void {
+    const moves = ++this.#moves
     const isWaiting = this.#waits.length > 0 && !this.#isKeptAwake
-    if (this.#busy > 0 || (!isWaiting && !this.#hasStoppedAtStep)) return
+    if (!isWaiting && !this.#hasStoppedAtStep) return
 
-    const moves = this.#moves
-    const suspend = (): void => {
-      if (moves !== this.#moves || this.#hasEnded) return
-
-      this.#hasEnded = true
-      this.#suspendedAs = this.#hasStoppedAtStep
-        ? { type: 'interrupted', reason: HANDED_OVER }
-        : { type: 'suspended', waits: this.#waits }
-      this.#suspension?.resolve()
-      this.#onSuspended?.()
+    const unlessMoved = (act: () => void) => (): void => {
+      if (moves === this.#moves && !this.#hasEnded) act()
     }
-    const { clock, whenOvertaken } = this.#needs
+    afterCallbacks(unlessMoved(() => this.#goOn(unlessMoved(() => this.#suspend()))))
+  }
 
-    if (!this.#isOvertaken || this.#hasStoppedAtStep) afterCallbacks(suspend)
+  #goOn(suspend: () => void): void {
+    const { clock, whenOvertaken } = this.#needs
+    const due = this.#hasStoppedAtStep ? undefined : nextDue(this.#waits, this.#history.signals, this.#start.nowMs)
+
+    // A running step may be followed by a newer wait for the signal.
+    if (due && !this.#isEndingWait && (!due.signal || this.#busy === 0)) void this.#endWait(due)
+    else if (this.#busy > 0) return
+    else if (this.#hasStoppedAtStep || this.#waits.every(({ round }) => round === this.#round)) suspend()
     else if (whenOvertaken) whenOvertaken(suspend)
     else clock.after(OVERTAKEN_MS, suspend)
+  }
+
+  #suspend(): void {
+    this.#hasEnded = true
+    this.#suspendedAs = this.#hasStoppedAtStep
+      ? { type: 'interrupted', reason: HANDED_OVER }
+      : { type: 'suspended', waits: this.#waits.map(({ wait }) => wait) }
+    this.#suspension?.resolve()
+    this.#onSuspended?.()
   }
 
   #tooLate(): Promise<never> {

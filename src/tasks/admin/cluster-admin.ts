@@ -24,7 +24,7 @@ export interface ClusterTaskAdminNeeds {
   calls: Caller
   membership: Pick<Membership, 'members' | 'get'>
   /** Returns the databases that hold tasks, but whose primary is on no node. */
-  unplacedDatabases(): string[]
+  unplacedDatabases: () => string[]
 }
 
 interface Gathered {

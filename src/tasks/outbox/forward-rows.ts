@@ -11,7 +11,7 @@ import type { OutboxRow, OutboxTable } from './outbox-table.ts'
 export interface ForwardNeeds {
   log: Logger
   /** Stores all of the tasks in the project's queue, or none. One whose ID is there already is that task. */
-  store(tasks: NewTask[]): Promise<unknown>
+  store: (tasks: NewTask[]) => Promise<unknown>
   /** Gives an event to the subscribers. @param queued the methods that have it as a task */
   deliver(event: PublishedEvent, scope: ProjectScope, queued: readonly string[]): void
 }

@@ -22,7 +22,7 @@ export interface TransactionsNeeds {
   clock: Clock
   random: Random
   scopes: Pick<ServiceScopes, 'of'>
-  newTasks: Pick<NewTasks, 'make'>
+  newTasks: Pick<NewTasks, 'make' | 'earlierIdOf'>
   requests: Pick<StoreRequests, 'call'>
   local: Pick<NodeOutboxes, 'serve'>
   outboxes?: Pick<OutboxAccess, 'events'> | undefined
@@ -60,7 +60,9 @@ export class Transactions {
     delayMs: number,
   ): Promise<JoinedTransaction> {
     const { clock, random, newTasks } = this.#needs
-    const { id, request, addedMs } = newTasks.make(written, params, delayMs)
+    const task = newTasks.make(written, params, delayMs)
+    const { request, addedMs } = task
+    const id = (await newTasks.earlierIdOf(task)) ?? task.id
     const { method, service, name, key, targetId, subject, traceId, parentSpanId } = request
     const call = { method, service, name, key, targetId, subject, traceId, parentSpanId }
     const entry = { kind: 'task', ...call, nonce: newTraceId(random), addedMs: Math.floor(addedMs), delayMs } as const

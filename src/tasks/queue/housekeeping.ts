@@ -24,11 +24,11 @@ export interface HousekeepingNeeds extends OutcomeNeeds {
   store: TaskStore
   counts: StoreCounts
   /** Returns the methods that have ready tasks, but no instance, each with the reason. */
-  unserved(): Map<string, string>
+  unserved: () => Map<string, string>
   isRunning(id: string): boolean
   /** Whether an attempt that is no longer wanted still runs with this key. */
-  isKeyBusy(key: string): boolean
-  wake(): void
+  isKeyBusy: (key: string) => boolean
+  wake: () => void
 }
 
 /** The changes that a queue makes by itself: it wakes tasks at their time, passes keys on, and deletes old tasks. */

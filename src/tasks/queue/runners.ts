@@ -25,9 +25,9 @@ export interface RunnersNeeds {
   attempts: Attempts
   submit: Submit
   send(nodeId: NodeId, order: Omit<RunOrder, 'database'>): Promise<RunAnswer>
-  hasReadyTasks(): boolean
+  hasReadyTasks: () => boolean
   /** Called when tasks may be able to start. */
-  onPlaces(): void
+  onPlaces: () => void
 }
 
 /** A queue's sessions with the nodes that run its services. */

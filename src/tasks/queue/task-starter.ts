@@ -34,9 +34,9 @@ export interface TaskStarterNeeds {
   runners: Runners
   submit: Submit
   /** Checks a task before each attempt. @throws {RpcError} P2P_RPC_ACCESS_DENIED */
-  admit(request: TaskRequest): TaskRights
+  admit: (request: TaskRequest) => TaskRights
   /** Called when the store has failed. */
-  fail(error: unknown): void
+  fail: (error: unknown) => void
 }
 
 interface Starting {

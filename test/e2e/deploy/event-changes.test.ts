@@ -47,7 +47,8 @@ async def ${name}(self, id: int, ${parameters}):
 
 function charging(name: string, options = ''): string {
   return `${name}: method({ description: 'x', public: true, ${options} handler: () => 'charged' }),
-  plan: method({ description: 'x', public: true, handler: ({ delayMs }, { service }) => service.proxy.billing.later.${name}({}, { delayMs }) })`
+  plan: method({ description: 'x', public: true, handler: (options, { service }) => service.proxy.billing.later.${name}({}, options) }),
+  read: method({ description: 'x', public: true, handler: ({ task }, { service }) => service.tasks.get(task) })`
 }
 
 test('one commit changes an event, and a rename strands no task', { skip: isLeftOut('python tools') }, async (t) => {
@@ -90,7 +91,7 @@ test('one commit changes an event, and a rename strands no task', { skip: isLeft
   await t.test('a method with tasks is renamed only with its former name', async () => {
     await write({ 'billing/main.ts': billing('cents: 900, tax: 90', charging('collect')) })
     await eventually(plan, (text) => text.includes('charge: the method was removed, but it has run as a task'))
-    await call('shop-billing/plan', 'delayMs=86400000')
+    const first = await call('shop-billing/plan', 'delayMs=86400000', 'id=invoice-1', 'key=ada')
     assert.match(await plan(), /\(1 unfinished\)/)
 
     await write({
@@ -100,6 +101,12 @@ test('one commit changes an event, and a rename strands no task', { skip: isLeft
     await run('deploy', 'shop')
     assert.equal(await call('shop-billing/charge'), 'charged')
     assert.doesNotMatch(await run('types', 'shop-billing'), /charge\b/)
+
+    assert.deepEqual(await call('shop-billing/plan', 'id=invoice-1', 'key=ada'), first)
+    const { task } = (await call('shop-billing/plan', 'id=invoice-2', 'key=ada')) as { task: string }
+    assert.match(((await call('shop-billing/read', `task=${task}`)) as { reason: string }).reason, /key/)
+    assert.deepEqual(await call('shop-billing/plan', 'id=invoice-2', 'key=ada'), { task })
+    await run('tasks', 'cancel', task)
   })
 
   await t.test('every event was handled once', async () => {

@@ -49,7 +49,7 @@ test('running work survives a deploy, a rollback, a reload and a crashing neighb
     JSON.parse(await p2pRunner({ cwd })('call', `shop-reports/${method}`, JSON.stringify(params)))
   const until = (isTrue: () => boolean | Promise<boolean>) =>
     eventually(async () => isTrue(), Boolean).catch(() =>
-      assert.fail(`${String(isTrue)}\n${noted('')}\n${node.output()}`),
+      assert.fail(`${String(isTrue)}\n${JSON.stringify(noted(''))}\n${node.output()}`),
     )
   const noted = (name: string): string[] => {
     const lines = existsSync(join(notes, 'log')) ? readFileSync(join(notes, 'log'), 'utf8').split('\n') : []

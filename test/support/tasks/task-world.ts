@@ -94,7 +94,9 @@ export class TaskWorld {
   }
 
   async stop(): Promise<void> {
-    await this.until(Promise.all([...this.#nodes.values()].map((node) => node.isAlive && node.tasks.close())))
+    await this.until(
+      Promise.all([...this.#nodes.values()].filter(({ isAlive }) => isAlive).map(({ tasks }) => tasks.close())),
+    )
     this.#closeStore?.('the test has ended')
   }
 
@@ -229,11 +231,9 @@ export class TaskWorld {
   /** Copies the database. @returns a function that restores the copy, as a restart of the server with older data */
   async backUp(): Promise<() => Promise<void>> {
     const read = <Row>(table: string) => this.#withStore((store) => store.search<Row>(`SELECT * FROM ${table}`))
-    const [added, history, queue] = [
-      await read<never>('tasks'),
-      await read<never>('history'),
-      await read<{ record: string }>('queue'),
-    ]
+    const added = await read<never>('tasks')
+    const history = await read<never>('history')
+    const queue = await read<{ record: string }>('queue')
 
     return async () => {
       const deleted = (await read<{ id: string }>('tasks')).map(({ id }) => id)
@@ -268,7 +268,8 @@ export class TaskWorld {
   }
 
   #gossip(): void {
-    for (const listener of [...this.#memberListeners]) listener({} as MemberEvent)
+    const member = { record: { services: [] } }
+    for (const listener of Array.from(this.#memberListeners)) listener({ member } as unknown as MemberEvent)
   }
 
   #changed(node: WorldNode): void {
@@ -446,8 +447,8 @@ export class TaskWorld {
   }
 
   #real<Value>(work: Promise<Value>): Promise<Value> {
-    const done: Promise<unknown> = work.catch(() => {}).then(() => this.#inFlight.delete(done))
-    this.#inFlight.add(done)
+    const settled: Promise<unknown> = work.catch(() => {}).then(() => this.#inFlight.delete(settled))
+    this.#inFlight.add(settled)
     return work
   }
 

@@ -80,7 +80,7 @@ suite('startTestService', () => {
     )
     assert.deepEqual(service.published, [{ topic: 'books.lent', data: { id: 7 } }])
     assert.equal(service.metrics().counters['lent'], 1)
-    service.publish('books.bought', { id: 8 }, 'shop')
+    await service.publish('books.bought', { id: 8 }, 'shop')
     assert.deepEqual(service.lines.at(-1)?.fields, { topic: 'books.bought', from: 'shop', data: { id: 8 } })
     await service.stop()
     assert.equal(service.lines.at(-1)?.message, 'Closed')

@@ -154,7 +154,7 @@ async function signalTask(
 }
 
 const retryTasksCommand = (command: Command) =>
-  withFilters(subcommand(command, 'retry [task]', 'Run a task now')).option(
+  withFilters(subcommand(command, 'retry [task]', 'Run a task now, even a cancelled one')).option(
     '--all',
     'retry all matching tasks (dead-lettered tasks unless --state is set)',
   )

@@ -125,7 +125,7 @@ async function start(manifest: ServiceSpec['manifest'] = {}) {
     run: (number: number) => runs[number - 1] as SimulatedRun,
     current: () => pool.state().instances.map(({ id, state }) => `${id} ${state}`),
     finishing: () => (pool.state().finishing ?? []).map(({ id, tasks, calls }) => [id, tasks, calls]),
-    async pass(ms = 0): Promise<void> {
+    pass: async (ms = 0): Promise<void> => {
       await turn()
       for (let leftMs = ms; leftMs > 0; leftMs -= 1_000) {
         clock.advance(Math.min(leftMs, 1_000))

@@ -92,7 +92,7 @@ test("a bound service can be copied and shows new settings, and an event's servi
     methods: { ask: method({ ...OPEN, handler: (_, { service }) => ({ ...service }).proxy.orders.owner() }) },
   })
   const shop = await startTestService(t, definition, { services, secrets: { key: 'hunter2' } })
-  shop.publish('sold')
+  await shop.publish('sold')
   await until(() => events.length > 0)
   await shop.reconfigure({ config: { changed: true } })
 

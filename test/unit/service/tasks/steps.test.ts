@@ -108,7 +108,9 @@ describe('steps', () => {
       }
     })
 
-    assert.partialDeepStrictEqual(await tasks.get(await queue()), { state: 'dead', attempts: 1, reason: 'declined' })
+    const { state, attempts, reason } = await tasks.get(await queue())
+    assert.deepEqual([state, attempts], ['dead', 1])
+    assert.match(reason, /^declined\. Step "pay" is not retried.*rename it/)
   })
 
   test('a failed step can be tried again under its name', async (t) => {

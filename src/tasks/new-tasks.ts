@@ -8,7 +8,7 @@ import { type Clock, delay } from '../base/time.ts'
 import { newSpanId, parseMethodName } from '../rpc/index.ts'
 import { bytesInMessage, type ServiceScopes, TASK_BYTES_MAX } from '../service/index.ts'
 import type { TaskDestination } from './contract/task-transfer.ts'
-import type { MethodNames } from './method-names.ts'
+import type { MethodRenames } from './method-renames.ts'
 import { sendToOlderNode } from './older-nodes.ts'
 import type { RequestLimit, StoreRequests } from './store-requests.ts'
 import type { TaskAdmission } from './task-admission.ts'
@@ -39,7 +39,7 @@ export interface NewTasksNeeds {
   scopes: Pick<ServiceScopes, 'of' | 'tasksOf' | 'onPlan'>
   admission: TaskAdmission
   requests: StoreRequests
-  names: Pick<MethodNames, 'othersOf'>
+  names: Pick<MethodRenames, 'othersOf'>
 }
 
 /** A store as the plan names it. A database has no node while it has no primary. */

@@ -6,7 +6,7 @@ import { waitAtMost } from '../base/time.ts'
 import { type PublishedEvent, serviceOf, type ServiceScopes } from '../service/index.ts'
 import type { TaskHoldings } from './contract/task-holdings.ts'
 import type { TaskErasure, TaskMove } from './contract/task-transfer.ts'
-import { MethodNames } from './method-names.ts'
+import { MethodRenames } from './method-renames.ts'
 import { NewTasks } from './new-tasks.ts'
 import { NodeQueues, type NodeQueuesNeeds, type OpenDatabase } from './node-queues.ts'
 import { takeFromOlderNode } from './older-nodes.ts'
@@ -61,7 +61,7 @@ export class NodeTasks implements Component {
   readonly #nodeId: NodeId
   readonly #admission: TaskAdmission
   readonly #origins: RecentOrigins
-  readonly #names: MethodNames
+  readonly #names: MethodRenames
   readonly #started = Promise.withResolvers<void>()
   readonly #closing = new AbortController()
   readonly #unsubscribe: (() => void)[] = []
@@ -75,7 +75,7 @@ export class NodeTasks implements Component {
     const started = this.#started.promise
     const queues = new NodeQueues({ ...needs, admission, started, send: (to, order) => this.#order(to, order) }, nodeId)
     const requests = new StoreRequests({ ...needs, queues, origins }, identity)
-    const names = new MethodNames(needs.membership)
+    const names = new MethodRenames(needs.membership)
     const newTasks = new NewTasks({ ...needs, admission, requests, names }, nodeId)
 
     this.#needs = needs

@@ -63,10 +63,11 @@ test('a step may have the name of a signal', async (t) => {
 
 test('options that do not exist are refused', async (t) => {
   const { queue, tasks } = await startWork(t, (_, { task, service }) => {
-    const [step, signal] = [task.step.bind(task), service.tasks.signal.bind(service.tasks)] as Loose[]
-    return signal?.(task.id, 'paid', 1, { transaction: {} }).catch((error: Error) => {
+    const step = task.step.bind(task) as Loose
+    const signal = service.tasks.signal.bind(service.tasks) as Loose
+    return signal(task.id, 'paid', 1, { transaction: {} }).catch((error: Error) => {
       assert.match(error.message, /tasks.signal takes no options/)
-      return step?.('pay', () => {}, { retries: 0 })
+      return step('pay', () => {}, { retries: 0 })
     })
   })
 

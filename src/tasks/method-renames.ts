@@ -2,7 +2,7 @@ import { isOnline, type Membership, type ServiceRecord } from '../base/cluster/m
 import { serviceOf } from '../service/index.ts'
 
 /** Knows from gossip which names belong to the same method. */
-export class MethodNames {
+export class MethodRenames {
   readonly #membership: Pick<Membership, 'members' | 'onChange'>
   /** For each service, the current name of each former one. It is kept while no node lists the service's methods, as when it is stopped. */
   readonly #renames = new Map<string, Map<string, string>>()

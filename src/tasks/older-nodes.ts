@@ -16,7 +16,8 @@ export const TAKE_TASKS = z.object({
   database: NAME.optional(),
   tasks: z.array(
     z.object({
-      request: EARLIER_REQUEST,
+      // 3.20 sends how deep a task's chain is. That has no limit any more.
+      request: EARLIER_REQUEST.extend({ hops: z.int().min(0).optional() }),
       addedMs: z.number(),
       dueMs: z.number(),
       state: z.enum(['waiting', 'aside']).optional(),

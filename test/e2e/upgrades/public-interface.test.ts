@@ -37,6 +37,8 @@ const COUNTS_MIN: Record<Kind, number> = {
 
 const ONLY_OLD_NODES = 'Only nodes call it, and 3.20 does so only for nodes below the floor'
 const ALWAYS_SENT = 'Only nodes call it, and 3.20 always sends that field'
+const PASSED_TO_HANDLERS =
+  'P2P Core passes it to a handler. The docs show no code that builds that argument, and it has an upgrade step'
 
 /** What may be gone or newly required, each with the reason. Empty this list when the floor rises. */
 const REMOVED: Record<string, string> = {
@@ -49,6 +51,24 @@ const REMOVED: Record<string, string> = {
     ALWAYS_SENT,
   'route field is newly required: POST /rpc application/json body.params.gateway.slow_routes.*[].since_slow_ms':
     ALWAYS_SENT,
+  'member is gone: p2p-core/testing StubMethod() argument 2.request.isSpread':
+    'It was not documented, and a stub never got it',
+  'member is newly required: p2p-core/service ServiceDefinition.initialize() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service ServiceDefinition.cleanup() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service ServiceDefinition.reconfigure() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service ServiceDefinition.serve() argument 2.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service ServiceOptions.initialize() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service ServiceOptions.cleanup() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service ServiceOptions.reconfigure() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service ServiceOptions.serve() argument 2.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service MethodDecorator() argument 1() argument 2.task': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service MethodDefinition.handler() argument 2.task': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service StreamDefinition.handler() argument 2.task': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/service WebHandlers.serve() argument 2.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/testing TestableService.initialize() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/testing TestableService.cleanup() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/testing TestableService.reconfigure() argument 1.tasks': PASSED_TO_HANDLERS,
+  'member is newly required: p2p-core/testing TestableService.serve() argument 2.tasks': PASSED_TO_HANDLERS,
 }
 
 async function factsOf(t: Cleanup, command: string): Promise<Facts> {

@@ -16,7 +16,7 @@ export const TAKE_TASKS = z.object({
   database: NAME.optional(),
   tasks: z.array(
     z.object({
-      // 3.20 sends how deep a task's chain is. That has no limit any more.
+      // 3.20 sends the depth of a task's chain. It is not used, because a chain may have any depth.
       request: EARLIER_REQUEST.extend({ hops: z.int().min(0).optional() }),
       addedMs: z.number(),
       dueMs: z.number(),

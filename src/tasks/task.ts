@@ -50,6 +50,9 @@ export type StoredState = (typeof STORED_STATES)[number]
 /** The time at which a task wakes that waits for a signal without a timeout. */
 export const NEVER_MS = Number.MAX_SAFE_INTEGER
 
+/** The reason of a task whose stored request, parameters or history cannot be read. */
+export const DAMAGED = 'The stored task is damaged, so it cannot run. Drop it'
+
 /** What has happened to a task so far. */
 export interface TaskStatus {
   /** In Unix milliseconds, like all times of a task. */

@@ -4,7 +4,7 @@ import type { Clock } from '../../base/time.ts'
 import { type AttemptEnd, bytesInMessage, bytesOfEntry } from '../../service/index.ts'
 import { inBatches, readContents, type TaskContent } from '../store/task-rows.ts'
 import type { TaskStore } from '../store/task-store.ts'
-import type { QueuedTask, TaskRequest } from '../task.ts'
+import { DAMAGED, type QueuedTask, type TaskRequest } from '../task.ts'
 import { refusal } from './attempt-outcome.ts'
 import type { Assigned, Attempts } from './attempts.ts'
 import type { Submit } from './command.ts'
@@ -14,7 +14,6 @@ import { lists, type Runners } from './runners.ts'
 
 /** What is left of a message between nodes, after the rest of a start. */
 const CONTENT_BYTES_MAX = 8 * 1024 ** 2 - 256 * 1024
-const DAMAGED = 'The stored task is damaged, so it cannot run. Drop it'
 
 /** What a task's store allows it. */
 export interface TaskRights {

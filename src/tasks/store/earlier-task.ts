@@ -1,12 +1,10 @@
 import { z } from 'zod'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import { TASK_REQUEST } from '../task-schemas.ts'
-import type { NewTask } from '../task.ts'
+import { DAMAGED, type NewTask } from '../task.ts'
 
 /** A task's call as releases up to 3.20 stored and sent it, with its parameters. */
 export const EARLIER_REQUEST = TASK_REQUEST.extend({ params: z.unknown() })
-
-const DAMAGED = 'The stored task is damaged, so it cannot run. Drop it'
 
 /** A task of a release up to 3.20, from SQLite, from pg-boss or from another node. */
 export interface EarlierTask {

@@ -10,11 +10,17 @@ const VERSION_FLOOR = '3.20.0'
 export const VERSION_HEADER = 'p2p-version'
 
 const FLOOR_RELEASE = VERSION_FLOOR.replace(/\.0$/, '')
+const FLOOR_RANK = rankOf(VERSION_FLOOR)
 
 /** Whether a release is older than the floor. A prerelease counts as its release, and a text that is no version is never older. */
 export function isBelowFloor(version: string): boolean {
-  const [release] = /^\d+\.\d+\.\d+/.exec(version) ?? []
-  return release !== undefined && release.localeCompare(VERSION_FLOOR, 'en', { numeric: true }) < 0
+  return rankOf(version) < FLOOR_RANK
+}
+
+/** Every look at a member of the cluster comes here, and `localeCompare` would take longer than a call between nodes. */
+function rankOf(version: string): number {
+  const [, major, minor, patch] = /^(\d+)\.(\d+)\.(\d+)/.exec(version) ?? []
+  return Number(major) * 1e10 + Number(minor) * 1e5 + Number(patch)
 }
 
 /** Says why the cluster refuses a node, without a full stop. */

@@ -1,4 +1,4 @@
-/* What a queue and a runner tell each other. Each side has one message on its way at a time. docs/internals/tasks.md has the rules. */
+/* What a queue and a runner tell each other. docs/internals/tasks.md has the rules. */
 import { z } from 'zod'
 import { ATTEMPT_END, HISTORY_ENTRY, PROGRESS, RETRY_POLICY, TASK_WAITS } from '../service/index.ts'
 import { NAME, SUSPICION, TASK_ID, TASK_REQUEST } from './task-schemas.ts'
@@ -66,10 +66,15 @@ const EVENT = z.object({
 })
 export type AttemptEvent = z.infer<typeof EVENT>
 
+/** How many reports of one session may be waiting for their answers. */
+export const REPORTS_MAX = 128
+
 /** From a runner to a queue, which answers once the events are durable. */
 export const RUN_REPORT = z.object({
   database: NAME.optional(),
   session: z.number(),
+  /** Counts the session's reports from 0. The queue takes them in this order. */
+  index: z.int(),
   /** Set in the first report of a session. */
   held: z.array(HELD).optional(),
   offers: z.array(OFFER).max(4_096),

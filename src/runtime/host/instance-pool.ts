@@ -130,7 +130,9 @@ export class InstancePool implements InstanceOwner {
 
   /** Returns the instances that take new attempts of tasks. */
   get taskInstances(): InstanceTasks[] {
-    return this.#calls.ready.flatMap(({ run }) => (run?.tasks?.isOpen ? run.tasks : []))
+    return this.#calls.ready
+      .map(({ run }) => run?.tasks)
+      .filter((tasks): tasks is InstanceTasks => tasks?.isOpen === true)
   }
 
   /** Returns the IDs of the instances that are ready. */

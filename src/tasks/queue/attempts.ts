@@ -96,6 +96,11 @@ export class Attempts {
     })
   }
 
+  /** Whether an event is a success that no other task is waiting for. */
+  leadsToNothing({ token, end }: AttemptEvent): boolean {
+    return end?.type === 'succeeded' && this.#byToken.get(token)?.key === ''
+  }
+
   /** Replaces what the queue believes that a runner has with what it says. */
   reconcile(link: RunnerLink, held: readonly HeldAttempt[], nowMs: number): void {
     const tokens = new Set(held.map(({ token }) => token))

@@ -1,6 +1,14 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { bytesInMessage } from '../../service/index.ts'
-import type { Offer, RunAnswer, RunOrder, TaskStart } from '../run-messages.ts'
+import {
+  type Offer,
+  type ReportAnswer,
+  REPORTS_MAX,
+  type RunAnswer,
+  type RunOrder,
+  type RunReport,
+  type TaskStart,
+} from '../run-messages.ts'
 
 const MESSAGE_BYTES = 1024 ** 2
 
@@ -21,11 +29,14 @@ export class RunnerLink {
   readonly offers = new Map<string, Offer>()
   /** The number of attempts that take a place, by method. */
   readonly #used = new Map<string, number>()
+  /** The reports that have overtaken another, by their index. */
+  readonly #earlyReports = new Map<number, () => void>()
   readonly #needs: RunnerLinkNeeds
   /** `stamping` waits for its commit, and `greeting` for the runner's list. */
   #state: 'broken' | 'stamping' | 'greeting' | 'open' | 'closed' = 'broken'
   #session = 0
   #newerSession = 0
+  #nextReport = 0
   #wanted: string[] = []
   #starts: { start: TaskStart; onDelivered: () => void }[] = []
   #aborts: number[] = []
@@ -60,6 +71,18 @@ export class RunnerLink {
     }
     // If the commit fails, the whole queue closes.
     this.#needs.newStamp(this.#newerSession).then(greet, () => {})
+  }
+
+  /** Calls `take` once all earlier reports of the session have arrived. If the session ends before that, the report is refused. */
+  inOrder({ session, index }: RunReport, take: () => Promise<ReportAnswer>): Promise<ReportAnswer> {
+    const ahead = index - this.#nextReport
+    if (session !== this.#session || ahead < 0 || ahead > REPORTS_MAX) return Promise.resolve({})
+
+    return new Promise((resolve) => {
+      this.#earlyReports.set(index, () => resolve(session === this.#session ? take() : {}))
+      for (let next; (next = this.#earlyReports.get(this.#nextReport)); next())
+        this.#earlyReports.delete(this.#nextReport++)
+    })
   }
 
   /** Called once the runner's list has been applied. */
@@ -147,6 +170,10 @@ export class RunnerLink {
     this.#starts = []
     this.#aborts = []
     this.offers.clear()
+
+    for (const refuse of this.#earlyReports.values()) refuse()
+    this.#earlyReports.clear()
+    this.#nextReport = 0
   }
 }
 

@@ -99,16 +99,23 @@ export class Runners {
   }
 
   /** Resolves once the report's events are durable. */
-  async report(nodeId: NodeId, { session, held, offers, events }: RunReport): Promise<ReportAnswer> {
-    const { attempts, submit, onPlaces } = this.#needs
+  async report(nodeId: NodeId, report: RunReport): Promise<ReportAnswer> {
     const link = this.#links.get(nodeId)
-    if (link?.session !== session) return {}
+    return link?.inOrder(report, () => this.#take(link, report)) ?? {}
+  }
 
+  async #take(link: RunnerLink, { session, held, offers, events }: RunReport): Promise<ReportAnswer> {
+    const { attempts, submit, onPlaces } = this.#needs
     for (const offer of offers) link.offers.set(offer.method, offer)
     const ids = attempts.freePlaces(events)
     if (held) ids.push(...held.map(({ task }) => task), ...attempts.all().map(({ id }) => id))
-    const answer = submit({
+
+    // While a backlog refills the places at once, larger commits save more time than they cost.
+    const countBefore = attempts.size
+    onPlaces()
+    return submit({
       ids,
+      canWait: attempts.size > countBefore && !held && events.every((event) => attempts.leadsToNothing(event)),
       bytes: events.reduce((sum, { entry }) => sum + (entry?.value?.length ?? 0) + 200, 0),
       apply: (_records, nowMs): ReportAnswer => {
         if (link.session !== session) return {}
@@ -116,13 +123,11 @@ export class Runners {
         if (held) {
           attempts.reconcile(link, held, nowMs)
           link.opened()
-          this.#unheard.delete(nodeId)
+          this.#unheard.delete(link.nodeId)
         }
         return { unwanted: events.flatMap((event) => (attempts.apply(link, event, nowMs) ? [] : event.token)) }
       },
     })
-    onPlaces()
-    return answer
   }
 
   /** Keeps the heartbeat going while anything depends on a session. An idle queue has no timer. */

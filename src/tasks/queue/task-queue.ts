@@ -4,7 +4,7 @@ import { codeOf, messageOf, StorageError } from '../../base/errors.ts'
 import { tryParseJson } from '../../base/json/parse-json.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { Clock } from '../../base/time.ts'
+import type { Clock, Timer } from '../../base/time.ts'
 import type { ReportAnswer, RunReport } from '../run-messages.ts'
 import type { TaskStore } from '../store/task-store.ts'
 import { isFinished, type NewTask, type QueuedTask } from '../task.ts'
@@ -20,6 +20,9 @@ import { TaskStarter, type TaskStarterNeeds } from './task-starter.ts'
 
 /** A commit ends at this size, so that preparing it does not block the event loop. */
 const COMMIT_BYTES = 256 * 1024
+/** Commands that can wait do so for this long, or until they have this size. In PostgreSQL, a row costs a third as much in such a commit. */
+const GATHER_MS = 20
+const GATHER_BYTES = 50 * 1024
 /** Maximum bytes of tasks buffered in memory while the store is slow. */
 const UNWRITTEN_BYTES_MAX = 128 * 1024 ** 2
 
@@ -56,6 +59,9 @@ export class TaskQueue {
   readonly #watchers = new Map<string, Set<(task: QueuedTask | undefined) => void>>()
   #pending: Pending[] = []
   #unwrittenBytes = 0
+  /** Whether a pending command must not wait any longer. */
+  #isUrgent = false
+  #gatherTimer: Timer | undefined
   #isWorking = false
   #failure: StorageError | undefined
 
@@ -128,6 +134,7 @@ export class TaskQueue {
     this.#starter.isPaused = true
     this.runners.stop()
     this.#housekeeping.stop()
+    this.#gatherTimer?.cancel()
     for (const { reject } of this.#pending.splice(0)) reject(failure)
     for (const id of this.#watchers.keys()) this.#notify(id, undefined)
 
@@ -142,7 +149,9 @@ export class TaskQueue {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     this.#pending.push({ command, resolve, reject })
     this.#unwrittenBytes += command.bytes ?? 0
-    this.#wake()
+    if (command.canWait && this.#watchers.size === 0 && this.#unwrittenBytes < GATHER_BYTES)
+      this.#gatherTimer ??= this.#needs.clock.after(GATHER_MS, () => this.#hurry())
+    else this.#hurry()
     return promise as Promise<Result>
   }
 
@@ -197,6 +206,11 @@ export class TaskQueue {
     })
   }
 
+  #hurry(): void {
+    this.#isUrgent = true
+    this.#wake()
+  }
+
   #wake(): void {
     if (this.#isWorking) return
 
@@ -207,7 +221,7 @@ export class TaskQueue {
   /** Never rejects. */
   async #work(): Promise<void> {
     do await this.#turns.run(() => this.#cycle())
-    while (!this.#failure && (this.#pending.length > 0 || this.#housekeeping.isDue || this.ready.needsRefill))
+    while (!this.#failure && (this.#isUrgent || this.#housekeeping.isDue || this.ready.needsRefill))
 
     this.#isWorking = false
     if (!this.#failure) this.#housekeeping.schedule()
@@ -257,6 +271,9 @@ export class TaskQueue {
       count++
     }
     this.#unwrittenBytes -= bytes
+    this.#isUrgent = count < this.#pending.length
+    this.#gatherTimer?.cancel()
+    this.#gatherTimer = undefined
     return this.#pending.splice(0, count)
   }
 

@@ -7,6 +7,8 @@ const PROBE_DELAY_MS = 5
 const RESPONSIVE_MS = 100
 /** A method that has been idle for this long starts slowly again. */
 const IDLE_MS = 1_000
+/** After this many failures in a row, each further one makes a method start slowly again. */
+const FAILURES_MAX = 8
 /** A suspect keeps its neighbours few for this long. That is four times as long after each further crash. */
 const ISOLATION_MS = 60_000
 /** A suspect that has waited this long holds back new tasks even beside long ones. */
@@ -23,6 +25,8 @@ interface MethodLoad {
   running: number
   window: number
   limit: number
+  /** The number of its latest attempts that have all failed. */
+  failures: number
   /** Whether all of the window has been in use since the last probe. */
   wasFull: boolean
   endedMs: number
@@ -31,7 +35,8 @@ interface MethodLoad {
 
 /**
  * Decides how many attempts an instance can begin. A method starts with one, and gets twice as many each time the instance responds promptly,
- * so attempts that block the event loop are not sent in bulk. After a crash, it also keeps suspects in small groups.
+ * so attempts that block the event loop are not sent in bulk. Nor are those of a method that keeps failing, which would slow down the healthy ones.
+ * After a crash, it also keeps suspects in small groups.
  */
 export class InstanceLoad {
   readonly #clock: Clock
@@ -84,6 +89,7 @@ export class InstanceLoad {
       running: 0,
       window: 1,
       limit,
+      failures: 0,
       wasFull: false,
       endedMs: 0,
       hasIdleTimer: false,
@@ -96,20 +102,26 @@ export class InstanceLoad {
     if (load.running >= load.window && load.window < limit) this.#probeFor(load)
   }
 
-  ended(method: string, attempt: Loaded): void {
+  ended(method: string, attempt: Loaded, hasFailed: boolean): void {
     const load = this.#methods.get(method) as MethodLoad
     this.#running.delete(attempt)
     this.#suspects.delete(attempt)
-    if (--load.running > 0 || load.window === 1) return
+    load.running--
+    load.failures = hasFailed ? load.failures + 1 : 0
+    if (load.failures > FAILURES_MAX) this.reset(method)
+    if (load.running > 0 || load.window === 1) return
 
     load.endedMs = this.#clock.nowMs()
     if (!load.hasIdleTimer) this.#resetWhenIdle(load, IDLE_MS)
   }
 
-  /** Starts slowly again, because the method has refused an attempt. */
+  /** Starts slowly again. The window grows beside the attempts that still run, because those may be long. */
   reset(method: string): void {
     const load = this.#methods.get(method)
-    if (load) load.window = 1
+    if (!load) return
+
+    load.window = 1
+    if (load.running > 0) this.#probeFor(load)
   }
 
   #resetWhenIdle(load: MethodLoad, delayMs: number): void {

@@ -1,8 +1,19 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { RpcError } from '../../base/errors.ts'
-import type { AttemptEvent, HeldAttempt, Offer, ReportAnswer, RunOrder, RunReport, TaskStart } from '../run-messages.ts'
+import {
+  type AttemptEvent,
+  type HeldAttempt,
+  type Offer,
+  type ReportAnswer,
+  REPORTS_MAX,
+  type RunOrder,
+  type RunReport,
+  type TaskStart,
+} from '../run-messages.ts'
 
 const MESSAGE_BYTES = 1024 ** 2
+/** If the node is lost, the tasks whose end is not yet confirmed run again. */
+const UNCONFIRMED_EVENTS_MAX = 512
 const UNWANTED = new RpcError('P2P_RPC_CANCELLED', 'The queue no longer wants this attempt')
 
 /** An attempt on this node. It is kept until its queue has confirmed its end. */
@@ -23,6 +34,16 @@ interface Unconfirmed {
   confirm?: (isWanted: boolean) => void
 }
 
+/** The reports of one session that have no answer yet. Their events are the first of the unconfirmed ones. */
+interface SentReports {
+  nextIndex: number
+  count: number
+  events: number
+  bytes: number
+  /** Resolves when the answers have been handled, in order. */
+  answered: Promise<void>
+}
+
 /** What a runner keeps for one store: its attempts, and their events until a queue has confirmed them. It outlasts that queue. */
 export class QueueSession<Attempt extends KeptAttempt> {
   readonly attempts = new Map<number, Attempt>()
@@ -36,7 +57,7 @@ export class QueueSession<Attempt extends KeptAttempt> {
   readonly #staleOffers = new Set<string>()
   readonly #events: Unconfirmed[] = []
   #session = 0
-  #sendingSession = 0
+  #sent = nothingSent()
   #isBroken = false
   #isListed = false
   #isDue = false
@@ -56,6 +77,7 @@ export class QueueSession<Attempt extends KeptAttempt> {
       this.nodeId = nodeId
       this.#session = session
       this.#isBroken = this.#isListed = false
+      this.#sent = nothingSent()
       this.#offers.clear()
       this.#flush()
     }
@@ -97,47 +119,66 @@ export class QueueSession<Attempt extends KeptAttempt> {
   }
 
   #flush(): void {
-    if (this.#isDue && this.#sendingSession === this.#session) return
+    if (this.#isDue) return
 
-    this.#isDue = true
     // The events of the same turn share a report.
-    if (this.#sendingSession !== this.#session) void this.#sendAll(this.#session)
+    this.#isDue = true
+    void Promise.resolve().then(() => {
+      this.#isDue = false
+      while (this.#maySend && this.#sendNext());
+    })
   }
 
-  /** Never rejects. */
-  async #sendAll(session: number): Promise<void> {
-    this.#sendingSession = session
-    await Promise.resolve()
-    while (this.#isDue && this.#session === session && !this.#isBroken) await this.#sendNext(session)
-    if (this.#sendingSession === session) this.#sendingSession = 0
+  /** Reports do not wait for each other's commits, so that a free place gets its next task meanwhile. The list of attempts goes alone. */
+  get #maySend(): boolean {
+    const { count, events, bytes } = this.#sent
+    if (this.#isBroken || this.#session === 0) return false
+    if (!this.#isListed) return count === 0
+    return count < REPORTS_MAX && events < UNCONFIRMED_EVENTS_MAX && bytes < MESSAGE_BYTES
   }
 
-  async #sendNext(session: number): Promise<void> {
+  /** @returns false if there is nothing to report */
+  #sendNext(): boolean {
+    const sent = this.#sent
+    const events: AttemptEvent[] = []
     let bytes = 0
-    const firstLeft = this.#events.findIndex(
-      ({ event }, index) => (bytes += bytesOf(event)) > MESSAGE_BYTES && index > 0,
-    )
-    const events = this.#events.slice(0, firstLeft === -1 ? Infinity : firstLeft).map(({ event }) => event)
-    const held = this.#isListed ? undefined : [...this.attempts.values()].map((attempt) => this.#heldOf(attempt))
-    const offers = this.#changedOffers()
-    this.#isDue = firstLeft !== -1
-    if (!held && offers.length + events.length === 0) return
-
-    const { unwanted } = await this.#needs
-      .send(this.nodeId, { session, held, offers, events })
-      .catch((): ReportAnswer => ({}))
-    if (this.#session !== session) return
-    if (!unwanted) {
-      this.#isBroken = true
-      return
+    for (let at = sent.events; at < this.#events.length; at++) {
+      const { event } = this.#events[at] as Unconfirmed
+      if (events.length > 0 && bytes + bytesOf(event) > MESSAGE_BYTES) break
+      events.push(event)
+      bytes += bytesOf(event)
     }
 
+    const held = this.#isListed ? undefined : [...this.attempts.values()].map((attempt) => this.#heldOf(attempt))
+    const offers = this.#changedOffers()
+    if (!held && offers.length + events.length === 0) return false
+
+    const report = { session: this.#session, index: sent.nextIndex++, held, offers, events }
+    const answer = this.#needs.send(this.nodeId, report).catch((): ReportAnswer => ({}))
+    sent.count++
+    sent.events += events.length
+    sent.bytes += bytes
+    sent.answered = sent.answered.then(async () => {
+      const { unwanted } = await answer
+      if (this.#sent !== sent || this.#isBroken) return
+
+      sent.count--
+      sent.events -= events.length
+      sent.bytes -= bytes
+      if (unwanted) this.#confirm(events.length, unwanted)
+      else this.#isBroken = true
+    })
+    return true
+  }
+
+  #confirm(count: number, unwanted: readonly number[]): void {
     this.#isListed = true
-    for (const { event, confirm } of this.#events.splice(0, events.length)) {
+    for (const { event, confirm } of this.#events.splice(0, count)) {
       if (event.end) this.attempts.delete(event.token)
       confirm?.(!unwanted.includes(event.token))
     }
     this.#needs.onConfirmed()
+    this.#flush()
   }
 
   /** No queue may count an attempt that an earlier one has aborted. */
@@ -157,6 +198,10 @@ export class QueueSession<Attempt extends KeptAttempt> {
     this.#staleOffers.clear()
     return offers
   }
+}
+
+function nothingSent(): SentReports {
+  return { nextIndex: 0, count: 0, events: 0, bytes: 0, answered: Promise.resolve() }
 }
 
 export function assignmentOf({ token, task, method, runs, signals, nowMs }: TaskStart): KeptAttempt['assignment'] {

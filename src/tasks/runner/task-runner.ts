@@ -224,7 +224,7 @@ export class TaskRunner {
         state.running--
         attempt.instance = undefined
         this.#running.delete(task)
-        load.ended(method.name, attempt)
+        load.ended(method.name, attempt, end.type === 'failed')
         if (pauseMs !== undefined) this.#pause(method.name, load, pauseMs)
 
         this.#report(attempt, end, method.descriptor.retry)

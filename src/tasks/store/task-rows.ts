@@ -21,23 +21,40 @@ export interface TaskContent {
   history: TaskEntry[] | undefined
 }
 
+type SelectedRow = Omit<TaskRow, 'result'> & { has_history: 1 | null }
+
 type Query = <Row>(sql: string, values?: readonly SqlValue[]) => Promise<Row[]>
 
 /** @param rest the SQL after `WHERE` */
 export async function selectTasks(query: Query, rest: string, values: readonly SqlValue[]): Promise<QueuedTask[]> {
-  const rows = await query<TaskRow & { has_history: 1 | null }>(`SELECT ${COLUMNS} FROM tasks WHERE ${rest}`, values)
-  return rows.map(({ due, request, status, params, has_history: hasHistory, ...columns }) => {
-    const checked = TASK_REQUEST.safeParse(tryParseJson(request ?? '')).data
-    return {
-      ...columns,
-      request: checked && { ...checked, method: columns.method },
-      status: TASK_STATUS.safeParse(tryParseJson(status ?? '')).data ?? { addedMs: 0 },
-      dueMs: due,
-      hasHistory: hasHistory !== null,
-      params: params ?? undefined,
-      result: undefined,
-    }
-  })
+  const rows = await query<SelectedRow>(`SELECT ${COLUMNS} FROM tasks WHERE ${rest}`, values)
+  return rows.map(taskOf)
+}
+
+/** It names each column, because rest and spread syntax would take most of the time of reading a backlog. */
+function taskOf(row: SelectedRow): QueuedTask {
+  const { id, seq, method, origin, tenant, name, key, state, turn, bytes } = row
+  const request = TASK_REQUEST.safeParse(tryParseJson(row.request ?? '')).data
+  if (request) request.method = method
+
+  return {
+    id,
+    seq,
+    method,
+    origin,
+    tenant,
+    name,
+    key,
+    state,
+    turn,
+    bytes,
+    request,
+    status: TASK_STATUS.safeParse(tryParseJson(row.status ?? '')).data ?? { addedMs: 0 },
+    dueMs: row.due,
+    hasHistory: row.has_history !== null,
+    params: row.params ?? undefined,
+    result: undefined,
+  }
 }
 
 /** Returns the content of each task that exists. */

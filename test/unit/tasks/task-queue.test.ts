@@ -57,6 +57,37 @@ test('a backlog larger than the buffer runs once, in order, in few commits', asy
   assert.ok(world.commits < 200, `${world.commits} commits`)
 })
 
+test('a method that keeps failing gets few places, and all of them again once it works', async (t) => {
+  let isDown = true
+  let running = 0
+  let most = 0
+  const { world, queueMany } = await startWorld(t, async (_, _call, { clock }) => {
+    most = Math.max(most, ++running)
+    await delay(clock, isDown ? 2 : 1_000)
+    running--
+    if (isDown) throw new Error('The provider answered 503')
+  })
+  await queueMany(1_000)
+  await world.clock.run(100)
+  most = 0
+  await world.clock.run(300)
+  assert.ok(most > 0 && most <= 8, `${most} at once`)
+
+  isDown = false
+  await world.clock.run(500)
+  assert.equal(running, 64)
+})
+
+test('a long task does not hold back the others of its method after failures', async (t) => {
+  const { world, queueMany, get } = await startWorld(t, async ({ n }, { task }, { clock }) => {
+    if (n === 0) await delay(clock, 25_000)
+    else if (task.attempt === 1) throw new Error('The provider answered 503')
+  })
+  const [, ...others] = await queueMany(40)
+  await world.clock.run(10_000)
+  for (const task of others) assert.partialDeepStrictEqual(await get(task), { state: 'succeeded', attempts: 1 })
+})
+
 test('a task that crashes its process is found and dead-lettered, and the others lose no attempt', async (t) => {
   const handler: Handler = async ({ n }, _, instance) => {
     await delay(instance.clock, n === 40 ? 1_000 : 10_000)

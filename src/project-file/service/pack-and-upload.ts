@@ -195,10 +195,9 @@ export async function packThenUpload(
   }
 }
 
-/** Formats a bundle's warnings: settings with no effect, excluded files and packages with native code. */
-function notesOn({ leftOut = [], native = [], notes = [], manifest }: PackedBundle): string {
+/** Formats a bundle's warnings: settings with no effect, and excluded files. */
+function notesOn({ leftOut = [], notes = [], manifest }: PackedBundle): string {
   const names = leftOut.map(plain).join(', ')
-  const mayLoad = manifest.kind === 'exec' || manifest.manifest.permissions?.childProcess === true
   // A virtual environment has links, and does not work elsewhere.
   const mayInclude = leftOut.some((path) => !/(^|\/)\.?venv$/.test(path))
   // A Compose service has no manifest.json.
@@ -207,10 +206,6 @@ function notesOn({ leftOut = [], native = [], notes = [], manifest }: PackedBund
   return [
     ...notes.map((note) => `${plain(note)}\n`),
     ...(leftOut.length === 0 ? [] : [`Excluded: ${names}${mayInclude ? `. To include a file, ${remedy}` : ''}\n`]),
-    ...(mayLoad ? [] : native).map(
-      ({ name }) =>
-        `${plain(name)} has native code. To load it, the service needs "permissions": { "childProcess": true }\n`,
-    ),
   ].join('')
 }
 

@@ -6,7 +6,8 @@ import type { ServiceSpec } from '../service-spec.ts'
 import { isWholeSite, siteOf } from '../../service/definition/site.ts'
 import { findMain } from './main-file.ts'
 import { type RunSpec, usesNeighbours } from './instance-run.ts'
-import type { Confinement } from '../processes/sandbox-view.ts'
+import { homeVariables, openOwnHome } from '../processes/program-home.ts'
+import type { Bind, Confinement } from '../processes/sandbox-view.ts'
 import { dataDirectoryOf } from '../processes/service-directories.ts'
 import { StablePaths } from '../processes/stable-paths.ts'
 import { systemTools } from '../processes/system-tools.ts'
@@ -43,7 +44,7 @@ export async function prepareLoad(
   const { name, renamedFrom, version, description, web, ports = {} } = spec.manifest
   const { config, secrets } = spec
   const data = realpathSync(dataDirectory)
-  const volumes = new StablePaths(stateDirectory, spec, hasSandbox).volumes(await programVolumes(stateDirectory, spec))
+  const { volumes, home } = await openFolders(stateDirectory, spec, { ...runSpec, hasSandbox })
   const uses = (runSpec.isOnlyDescribed ? undefined : await runSpec.uses?.open()) ?? {}
   const instance = runSpec.id.slice(runSpec.id.indexOf('#') + 1)
   // Code that is loaded only to list its methods has no secrets, so the placeholders could not be expanded.
@@ -64,7 +65,7 @@ export async function prepareLoad(
       : await translations.of(spec.folder, main, usesNeighbours(runSpec))),
     config,
     secrets,
-    env: { ...defaultVariables(spec), ...variables },
+    env: { ...defaultVariables(spec), ...(home && homeVariables(home, undefined)), ...variables },
     dataDirectory: data,
     callTimeoutMs,
     startTimeoutMs,
@@ -77,19 +78,42 @@ export async function prepareLoad(
 export async function childConfinement(
   stateDirectory: string,
   spec: ServiceSpec,
-  { folder, dataDirectory }: LoadRequest,
+  { folder, dataDirectory, isOnlyDescribed }: LoadRequest,
 ): Promise<Omit<Confinement, 'program'>> {
-  const volumes = await programVolumes(stateDirectory, spec)
-  const stable = new StablePaths(stateDirectory, spec, (await systemTools()).bwrap !== undefined)
-  stable.volumes(volumes)
+  const hasSandbox = (await systemTools()).bwrap !== undefined
+  const { writable, binds } = await openFolders(stateDirectory, spec, { isOnlyDescribed, hasSandbox })
 
   return {
     permissions: spec.permissions,
     granted: spec.granted,
     folder,
     dataDirectory,
-    volumes: Object.values(volumes),
-    binds: stable.binds,
+    volumes: writable,
+    binds,
     stateDirectory: realpathSync(stateDirectory),
   }
+}
+
+/** Creates a service's volumes and home. `volumes` and `home` are the paths that the service sees, and `writable` has the real ones. */
+async function openFolders(
+  stateDirectory: string,
+  spec: ServiceSpec,
+  { isOnlyDescribed, hasSandbox }: { isOnlyDescribed?: boolean | undefined; hasSandbox: boolean },
+): Promise<{ volumes: Record<string, string>; home: string | undefined; writable: string[]; binds: Bind[] }> {
+  const real = await programVolumes(stateDirectory, spec)
+  const stable = new StablePaths(stateDirectory, spec, hasSandbox)
+  const volumes = stable.volumes(real)
+
+  // Without a sandbox, a Python service can write to its user's home, and may have its files there.
+  const isConfined = spec.kind === 'process' && (hasSandbox || !spec.manifest.pythonService)
+  // Under `p2p dev` too, a service has the home that it will have when it is deployed.
+  const { source: _source, ...deployed } = spec
+  const options = { stable, user: undefined, hasSandbox }
+  const home =
+    isConfined && !isOnlyDescribed ? await openOwnHome(realpathSync(stateDirectory), deployed, options) : undefined
+  // A home in the data directory is a link to there.
+  if (home && !home.outside) stable.data(realpathSync(dataDirectoryOf(stateDirectory, spec.name)))
+
+  const writable = [...Object.values(real), ...(home?.outside ? [home.outside] : [])]
+  return { volumes, home: home?.shown, writable, binds: stable.binds }
 }

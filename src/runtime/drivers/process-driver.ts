@@ -2,11 +2,12 @@ import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { RpcError } from '../../base/errors.ts'
 import { PROCESSES_MAX } from '../../service/definition/manifest.ts'
-import { programLibraries } from '../processes/program-libraries.ts'
+import { OFFLINE_VARIABLE } from '../../service/definition/permission-remedy.ts'
+import { ownNodeFiles } from '../processes/service-path.ts'
 import type { ProcessTable } from '../processes/process-table.ts'
 import type { Confinement } from '../processes/sandbox-view.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
-import { nodeCommand } from '../processes/confinement.ts'
+import { nodeLaunch } from './node-launch.ts'
 import { causeOf, exitText, isOutOfMemory } from '../processes/exit-text.ts'
 import { ChildChannel } from '../../service/child/child-channel.ts'
 import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } from './child-run.ts'
@@ -77,7 +78,7 @@ export class ProcessDriver implements Driver {
         ...new Set(Object.values(load.translated).map((path) => dirname(path))),
         ...elsewhere,
       ],
-      libraries: programLibraries(process.execPath),
+      libraries: ownNodeFiles(),
     }
     const needs = await this.#needs.processes.needs()
     const heapMb = memoryMb === undefined ? undefined : Math.max(8, Math.floor(memoryMb * HEAP_SHARE))
@@ -87,18 +88,27 @@ export class ProcessDriver implements Driver {
       ...(spec.inspectPort === undefined ? [] : inspectorArgs(spec.inspectPort)),
       program.entry,
     ]
+    const start = await nodeLaunch(needs, runSpec, nodeArgs, confinement)
+
     const link: { channel?: ChildChannel } = {}
     const child = await spawnProcess(needs, {
       instance: id,
-      command: nodeCommand(nodeArgs, confinement, needs.tools),
+      command: start.command,
       cwd: load.folder,
-      env: certificates === undefined ? {} : { [TRUST_VARIABLE]: certificates },
+      env: {
+        ...start.env,
+        ...(certificates !== undefined && { [TRUST_VARIABLE]: certificates }),
+        ...(!spec.permissions.net && { [OFFLINE_VARIABLE]: '1' }),
+      },
       confinement,
       takeLink: (bytes) => link.channel?.receive(bytes),
       limits: { memoryMb, cpus, processes },
       lease: spec.lease,
       log: serviceLog,
       mask: runSpec.mask,
+    }).catch(async (error: unknown) => {
+      await start.remove()
+      throw error
     })
     const { socket, web } = child
     if (!socket || !web) throw new Error('service process has no link socket')
@@ -116,7 +126,7 @@ export class ProcessDriver implements Driver {
       async (exit): Promise<RunExit> => {
         const { tail } = serviceLog
         await portGuard?.release(id)
-        if (spec.permissions.childProcess) await this.#needs.processes.killEscaped(id)
+        if (start.mayStartProcesses) await this.#needs.processes.killEscaped(id)
         return {
           cause: causeOf(exit),
           reason: exitText(exit, tail, memoryMb, spec.memoryLimitName),
@@ -125,16 +135,18 @@ export class ProcessDriver implements Driver {
       },
       (error: unknown): RunExit => ({ cause: 'fault', reason: `failed to start process: ${String(error)}` }),
     )
-    return { channel, pid: child.pid, web, ended, usage: () => child.usage(), kill: () => child.kill() }
+    return {
+      channel,
+      pid: child.pid,
+      web,
+      ended: ended.finally(start.remove),
+      usage: () => child.usage(),
+      kill: () => child.kill(),
+    }
   }
 }
 
 /** Returns the Node.js options that let a debugger attach. The "Debugger listening" notice is suppressed because `p2p dev` prints the port. */
 function inspectorArgs(port: number): string[] {
-  return [
-    '--allow-inspector',
-    `--inspect=127.0.0.1:${port}`,
-    '--inspect-publish-uid=http',
-    '--disable-warning=PERM0004',
-  ]
+  return [`--inspect=127.0.0.1:${port}`, '--inspect-publish-uid=http']
 }

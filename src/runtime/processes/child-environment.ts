@@ -1,3 +1,6 @@
+/** The variables that name the folder for temporary files. */
+export const TEMPORARY_VARIABLES = ['TMPDIR', 'TEMP', 'TMP']
+
 /**
  * Environment variables that a service inherits on Linux, macOS and Windows. All other variables are withheld, because the node's environment
  * may contain the node's password.
@@ -11,9 +14,7 @@ const PASSED_ON = new Set([
   'LANG',
   'LANGUAGE',
   'TZ',
-  'TMPDIR',
-  'TEMP',
-  'TMP',
+  ...TEMPORARY_VARIABLES,
   'NODE_EXTRA_CA_CERTS',
   'SSL_CERT_FILE',
   'SSL_CERT_DIR',

@@ -14,16 +14,16 @@ import type { SystemTools } from './system-tools.ts'
 const OPEN_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'] as const
 
 /**
- * Builds the command that runs `args` under the Node.js permission model. Before Node.js 25, that model does not cover the network, so a
- * service without the `net` permission runs in its own network namespace. It does not cover child processes either. Since Node.js 26.11, even opening an inherited socket requires the
- * network permission. The process therefore starts with that permission, and drops it before loading the service.
+ * Builds the command that runs `args` under the Node.js permission model, which confines a service on a machine without a sandbox. That model
+ * does not cover child processes, nor the network before Node.js 25, so a network namespace then enforces `net`. Since Node.js 26.11, even opening
+ * an inherited socket requires the network permission. The process therefore starts with that permission, and drops it before loading the service.
  */
-export function nodeCommand(args: readonly string[], confinement: Confinement, tools: SystemTools): string[] {
+export function restrictedNodeCommand(args: readonly string[], confinement: Confinement, tools: SystemTools): string[] {
   const { net, childProcess } = confinement.permissions
   const dropsNet = !net && tools.canDropNetPermission === true
   // A worker thread gets all the permissions that its process had at startup, including any that the process has since dropped.
   const isNetDenied = tools.hasNetPermission && !childProcess
-  const holdsNet = net || isNetDenied || tools.bwrap !== undefined
+  const holdsNet = net || isNetDenied
   return [
     ...(holdsNet ? [] : (tools.unshareNet ?? [])),
     process.execPath,

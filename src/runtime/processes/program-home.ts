@@ -8,6 +8,7 @@ import { isWithin } from '../../base/system/is-within.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 import type { ProgramUser } from './program-user.ts'
+import type { StablePaths } from './stable-paths.ts'
 import { homeDirectoryOf, keptHomeOf, servicesStateOf, sharedHomeFileOf } from './service-directories.ts'
 
 /** Where installers put a user's own tools and packages, by the variable that leads there from another home. */
@@ -39,8 +40,30 @@ function userHome(user: ProgramUser | undefined): string {
   return user?.home ?? homedir()
 }
 
+/** The home that a node gives a service. */
+export interface OwnHome {
+  /** The path as the service sees it. */
+  shown: string
+  /** Its real path, unless it is in the data directory. */
+  outside?: string
+}
+
+/** Creates a service's home, unless it exists. @returns undefined if the service keeps the home of its Unix user */
+export async function openOwnHome(
+  stateDirectory: string,
+  spec: ServiceSpec,
+  { stable, ...machine }: { stable: StablePaths; user: ProgramUser | undefined; hasSandbox: boolean },
+): Promise<OwnHome | undefined> {
+  if (await keepsUserHome(stateDirectory, spec, machine)) return undefined
+  if (await hasKeptHome(stateDirectory, spec.name))
+    return { shown: stable.keptHome(keptHomeOf(stateDirectory, spec.name)) }
+
+  const outside = await openHome(stateDirectory, spec.name)
+  return { shown: stable.home(outside), outside }
+}
+
 /** Whether a program keeps the home of its Unix user, because it is granted settings there or may have stored files there. */
-export async function keepsUserHome(
+async function keepsUserHome(
   stateDirectory: string,
   { name, generation, permissions, source }: ServiceSpec,
   { user, hasSandbox }: { user: ProgramUser | undefined; hasSandbox: boolean },
@@ -68,7 +91,7 @@ export async function hasKeptHome(stateDirectory: string, service: string): Prom
 }
 
 /** Creates a service's home outside its data directory, unless it exists. @returns its real path */
-export async function openHome(stateDirectory: string, service: string): Promise<string> {
+async function openHome(stateDirectory: string, service: string): Promise<string> {
   const path = homeDirectoryOf(stateDirectory, service)
   await removeStaleLink(path, keptHomeOf(stateDirectory, service))
   await mkdir(path, { recursive: true, mode: 0o700 })

@@ -13,10 +13,10 @@ import {
   runningOverlay,
   writtenDirectoryOf,
 } from './folder-overlay.ts'
-import { hasKeptHome, keepsUserHome, openHome, turnHomeIntoVolume } from './program-home.ts'
+import { openOwnHome, turnHomeIntoVolume } from './program-home.ts'
 import { chownTree, type ProgramUser } from './program-user.ts'
 import { type Bind, type Overlay, TEMPORARY_DIRECTORIES } from './sandbox-view.ts'
-import { dataDirectoryOf, keptHomeOf, scratchDirectoryOf } from './service-directories.ts'
+import { dataDirectoryOf, scratchDirectoryOf } from './service-directories.ts'
 import { StablePaths } from './stable-paths.ts'
 import type { SystemTools } from './system-tools.ts'
 import { copyFolder, ensureVolumeFolder, programVolumes, seedVolume, volumePathOf } from './volume-folders.ts'
@@ -88,18 +88,15 @@ export async function openLayout(request: LayoutRequest): Promise<ProgramLayout>
       turnHomeIntoVolume(stateDirectory, spec.name, pathOf(homeVolume)),
     )
   const volumes = await programVolumes(stateDirectory, spec)
-  const hasOwnHome = homeVolume === undefined && !(await keepsUserHome(stateDirectory, spec, { user, hasSandbox }))
-  const isHomeKept = hasOwnHome && (await hasKeptHome(stateDirectory, spec.name))
-  const home = hasOwnHome && !isHomeKept ? await openHome(stateDirectory, spec.name) : homeVolume && volumes[homeVolume]
   // Without mounts, the program's folder is writable anyway.
   const isNested = (path: string): boolean => [...scratch, ...Object.keys(inside)].some((each) => isInside(path, each))
   const scratchPaths = canMount ? [...new Set(scratch)].filter((path) => !isNested(path)) : []
   const stable = new StablePaths(stateDirectory, spec, hasSandbox)
-  const shown = {
-    data: stable.data(dataDirectoryOf(stateDirectory, spec.name)),
-    volumes: stable.volumes(volumes),
-    home: isHomeKept ? stable.keptHome(keptHomeOf(stateDirectory, spec.name)) : home && stable.home(home),
-  }
+  const shown = { data: stable.data(dataDirectoryOf(stateDirectory, spec.name)), volumes: stable.volumes(volumes) }
+  const inVolume = homeVolume && volumes[homeVolume]
+  const home = inVolume
+    ? { shown: stable.home(inVolume), outside: inVolume }
+    : await openOwnHome(stateDirectory, spec, { stable, user, hasSandbox })
   const mounted = Object.entries(inside).map(([path, name]) => ({
     source: volumes[name] as string,
     target: join(folder, path),
@@ -107,8 +104,8 @@ export async function openLayout(request: LayoutRequest): Promise<ProgramLayout>
   const temporary = await openRunFolders(request, scratchPaths, mounted)
   return {
     ...temporary,
-    shown,
-    kept: [...Object.values(volumes), ...(home ? [home] : [])],
+    shown: { ...shown, home: home?.shown },
+    kept: [...Object.values(volumes), ...(home?.outside ? [home.outside] : [])],
     binds: [...stable.binds, ...temporary.binds],
   }
 }

@@ -50,7 +50,7 @@ export interface Confinement {
   mainExecutable?: string | undefined
   /** Files and directories that the node provides to the process. */
   program: readonly string[]
-  /** Node.js and its shared libraries. They are visible to the dynamic loader, but not readable by a Node.js service's code. */
+  /** Node.js and its shared libraries. */
   libraries?: readonly string[] | undefined
   /**
    * Whether to make the service's directory read-only, if the machine supports that. By default, it is read-only in a sandbox and writable

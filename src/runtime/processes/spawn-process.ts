@@ -15,7 +15,7 @@ import {
   turnToStart,
   type WindowsGroup,
 } from '../../platform/os/index.ts'
-import { childEnvironment, mergeVariables } from './child-environment.ts'
+import { childEnvironment, mergeVariables, TEMPORARY_VARIABLES } from './child-environment.ts'
 import { deferVariables } from './deferred-variables.ts'
 import { servicePath } from './service-path.ts'
 import type { ControlGroup, ControlGroups, ResourceLimits } from './control-groups.ts'
@@ -131,14 +131,18 @@ export async function confine(
 type Variables = Readonly<Record<string, string>>
 
 export function environmentOf(
-  { reaper }: SpawnNeeds,
+  { reaper, tools }: SpawnNeeds,
   { instance }: SpawnRequest,
   layers: readonly (Variables | undefined)[],
 ): Record<string, string> {
+  const inherited = childEnvironment(process.env)
+  // A sandbox has its own /tmp, and hides the node's temporary folder.
+  if (tools.bwrap !== undefined) for (const name of TEMPORARY_VARIABLES) delete inherited[name]
+
   return mergeVariables([
     // Otherwise Python buffers its output until it has 8 KiB.
     { PYTHONUNBUFFERED: '1' },
-    childEnvironment(process.env),
+    inherited,
     { PATH: servicePath() },
     ...layers,
     { [MARK_VARIABLE]: reaper.markOf(instance) },

@@ -261,14 +261,14 @@ export class ChildRuntime {
 }
 
 /**
- * Describes an error with its source location, and suggests a fix if a permission is missing.
+ * Describes an error with its source location, and suggests a fix if its confinement or platform is the cause.
  * @param isOnlyDescribed whether the service was loaded only for inspection, without any permissions
  */
 function reasonOf(error: unknown, folder: string | undefined, isOnlyDescribed = false): string {
   const text = messageWithLocation(error, folder)
   const remedy = permissionRemedy(error)
   if (remedy === undefined) return text
-  if (isOnlyDescribed)
+  if (isOnlyDescribed && remedy.includes('"permissions"'))
     return 'its code needs a permission at load time, but permissions are granted only when the service runs'
   // Keep only the first two lines. The rest is misleading advice from a package that does not account for permissions.
   return `${text.split('\n', 2).join(' ')}. ${remedy}`

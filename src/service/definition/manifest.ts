@@ -128,7 +128,7 @@ const RESTART = z.strictObject({
 const PERMISSIONS = z.strictObject({
   /** Allows network access. Calls between services do not need it. */
   net: z.boolean().default(false),
-  /** Allows child processes, worker threads and native add-ons in a TypeScript service. A program does not need it. */
+  /** Allows child processes, worker threads and native add-ons in a TypeScript service on a node without a sandbox. Nothing else needs it. */
   childProcess: z.boolean().default(false),
   /** Allows a [TypeScript service](docs/guides/services.md) to set the subject of a call, which identifies the end user. */
   subject: z.boolean().optional(),

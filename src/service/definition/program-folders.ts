@@ -5,6 +5,8 @@ type Variables = Readonly<Record<string, string>> | undefined
 /** The fields of a manifest that concern a program's folders. */
 interface FolderSettings {
   exec?: { volumes?: Variables; env?: Variables } | undefined
+  kind?: string | undefined
+  container?: unknown
   env?: Variables
   data?: string | undefined
   scratch?: readonly string[] | undefined
@@ -47,8 +49,12 @@ export function nestingProblem(volumePaths: readonly string[], scratch: readonly
   return undefined
 }
 
-/** Whether a program's files may be in the home that its node gives it, and are not declared disposable. @param env its deployment's variables */
-export function keepsOwnHome({ exec, env: own, data }: FolderSettings, env?: Variables): boolean {
+/** Whether a service's files may be in the home that its node gives it, and are not declared disposable. @param env its deployment's variables */
+export function keepsOwnHome(
+  { exec, kind = 'process', container, env: own, data }: FolderSettings,
+  env?: Variables,
+): boolean {
   const isElsewhere = (exec?.volumes?.[HOME_PATH] ?? { ...exec?.env, ...own, ...env }['HOME']) !== undefined
-  return exec !== undefined && data !== 'ephemeral' && !isElsewhere
+  const hasHome = exec !== undefined || (kind === 'process' && !container)
+  return hasHome && data !== 'ephemeral' && !isElsewhere
 }

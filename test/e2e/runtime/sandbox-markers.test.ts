@@ -81,9 +81,8 @@ for (const [who, [uid, group]] of Object.entries(USERS)) {
     })
     add('granted', {}, { exec, permissions: { read: [`${SYSTEM}/read`], write: [`${SYSTEM}/written`] } })
     add('script', {}, { exec, dependsOn })
-    // A child process is not subject to the Node.js permission model, so only the sandbox stops it.
     const forking = `console.log((await import('node:child_process')).execSync('sh search.sh').toString())`
-    add('forking', running('forking', forking), { dependsOn, permissions: { childProcess: true } })
+    add('forking', running('forking', forking), { dependsOn })
     const reading = `const { statSync } = await import('node:fs')
       const paths = ${JSON.stringify(directories)}.flatMap((path) => [path + '/marker', path + '/marker.sock'])
       console.log(['typescript found:', ...paths.filter((path) => { try { return statSync(path) } catch {} })].join(' '))`
@@ -115,7 +114,7 @@ for (const [who, [uid, group]] of Object.entries(USERS)) {
     assert.deepEqual(await foundBy('granted'), [...ofGrants, `${unknown}/marker`])
     assert.deepEqual(await foundBy('script'), [`${unknown}/marker`])
     assert.deepEqual(await foundBy('forking'), [`${unknown}/marker`])
-    assert.deepEqual(await foundBy('typescript'), [])
+    assert.deepEqual(await foundBy('typescript'), [`${unknown}/marker`])
     await node.stop()
   })
 }

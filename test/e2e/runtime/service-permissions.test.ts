@@ -8,6 +8,7 @@ import {
   rmSync,
   readFileSync,
   realpathSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
@@ -18,8 +19,10 @@ import { text } from 'node:stream/consumers'
 import { describe, type TestContext, test } from 'node:test'
 import type { ServiceSpec } from '../../../src/runtime/index.ts'
 import { parseManifest, requestedPermissions } from '../../../src/service/index.ts'
+import { statsOf } from '../../../src/runtime/processes/system-paths.ts'
 import { systemTools } from '../../../src/runtime/processes/system-tools.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { eventually } from '../support/node-process.ts'
 import { service, startServices } from '../support/service-node.ts'
 
 const { bwrap, unshareNet } = await systemTools()
@@ -108,6 +111,38 @@ describe('on Linux, with or without a sandbox', { skip: process.platform !== 'li
     const { node, run } = await machine(t)
     const changes = { permissions: { ...NONE, read: [node.state] }, granted: { read: ['/'], write: [] } }
     await assert.rejects(run(['true'], changes), { message: /belongs to the node/ })
+  })
+
+  test("a TypeScript service reads the same system files as a program, and none of the machine's private ones", async (t) => {
+    const readable = `readable: method({ description: 'x', public: true, params: z.object({ paths: z.array(z.string()) }), handler: async ({ paths }) => {
+      const { readFileSync } = await import('node:fs')
+      return paths.filter((path) => { try { return readFileSync(path).length > 0 } catch { return false } })
+    } })`
+    const node = await startServices(t, { 'reader/main.ts': service('reader', readable) })
+    await node.manager.settled()
+
+    const files = globSync(['/etc/*', '/etc/*/*', '/usr/lib/ssl/*/*.key']).filter((path) => statsOf(path)?.isFile())
+    const found = new Set((await node.call('reader/readable', { paths: files })) as string[])
+    const isPublic = (path: string): boolean =>
+      [realpathSync(path), dirname(realpathSync(path))].every((each) => (statSync(each).mode & 0o004) !== 0)
+    const expected = files.filter((path) => realpathSync(path) === path && statSync(path).size > 0 && isPublic(path))
+    const leaked = [...found].filter((path) => !isPublic(path))
+    assert.deepEqual({ leaked, missing: expected.filter((path) => !found.has(path)) }, { leaked: [], missing: [] })
+  })
+
+  test('a TypeScript service has a home that lasts, and a temporary folder that does not', async (t) => {
+    const visit = `visit: method({ description: 'x', public: true, handler: async () => {
+      const [fs, os] = [await import('node:fs'), await import('node:os')]
+      return [os.homedir(), os.tmpdir()].map((folder) => (fs.appendFileSync(folder + '/visits', 'x'), fs.readFileSync(folder + '/visits', 'utf8')))
+    } })`
+    const node = await startServices(t, { '../guest/main.ts': service('guest', visit) })
+    await node.manager.host.deploy(node.spec('../guest', { name: 'guest', generation: 1, nodeEnv: 'production' }))
+    assert.deepEqual(await node.call('guest/visit'), ['x', 'x'])
+
+    await eventually(async () => existsSync(join(node.state, 'services/guest/data/.p2p-home/visits')), Boolean)
+    assert.deepEqual(await node.call('guest/visit'), ['xx', 'xx'])
+    await node.manager.host.restart('guest')
+    assert.deepEqual(await node.call('guest/visit'), ['xxx', 'x'])
   })
 
   test("a TypeScript service cannot read its neighbours' compiled code", async (t) => {

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import type { LogEntry } from '../../../src/base/logging/log.ts'
+import { systemTools } from '../../../src/runtime/processes/system-tools.ts'
 import type { CallSpan } from '../../../src/service/index.ts'
 import { eventually } from '../support/node-process.ts'
 import { isAlive, service, startServices } from '../support/service-node.ts'
@@ -202,14 +203,14 @@ describe('a service in a separate process', () => {
     const node = await startServices(t, {
       'nosy/main.ts': service(
         'nosy',
-        `read: method({ ${PUBLIC}, handler: async () => (await import('node:fs')).readFileSync('/etc/hostname', 'utf8') }),
+        `read: method({ ${PUBLIC}, params: z.object({ path: z.string() }), handler: async ({ path }) => (await import('node:fs')).readFileSync(path, 'utf8') }),
         write: method({ ${PUBLIC}, handler: async (_, { service }) => {
           const { writeFileSync } = await import('node:fs')
           writeFileSync(service.dataDirectory + '/kept', '1')
           try { writeFileSync('/tmp/p2p-nosy', '1') } catch (error: any) { return error.code }
           return 'wrote'
         } }),
-        run: method({ ${PUBLIC}, handler: async () => { try { (await import('node:child_process')).execSync('true') } catch (error: any) { return error.code } } }),
+        run: method({ ${PUBLIC}, handler: async () => { try { (await import('node:child_process')).execSync('true'); return 'ran' } catch (error: any) { return error.code } } }),
         connect: method({ ${PUBLIC}, params: z.object({ port: z.number() }), handler: async ({ port }) => {
           const { connect } = await import('node:net')
           await new Promise((resolve, reject) => connect({ port, host: '127.0.0.1' }).on('connect', resolve).on('error', reject))
@@ -222,21 +223,24 @@ describe('a service in a separate process', () => {
     await once(server, 'listening')
     const { port } = server.address() as AddressInfo
     await node.manager.settled()
-    await assert.rejects(node.call('nosy/read'), { code: 'P2P_RPC_SERVICE_FAILED' })
+    const isSandboxed = (await systemTools()).bwrap !== undefined
+    const path = join(node.directory, '../private')
+    writeFileSync(path, 'of the machine')
+    assert.equal(await node.call('nosy/read', { path: '/etc/passwd' }), readFileSync('/etc/passwd', 'utf8'))
+    await assert.rejects(node.call('nosy/read', { path }), { code: 'P2P_RPC_SERVICE_FAILED' })
     const failure = node.log.find(({ message }) => message === 'Method failed')
-    assert.match(JSON.stringify(failure?.fields), /ERR_ACCESS_DENIED/)
-    assert.equal(await node.call('nosy/write'), 'ERR_ACCESS_DENIED')
+    assert.match(JSON.stringify(failure?.fields), isSandboxed ? /ENOENT/ : /ERR_ACCESS_DENIED/)
+    assert.equal(await node.call('nosy/write'), isSandboxed ? 'wrote' : 'ERR_ACCESS_DENIED')
     assert.equal(existsSync('/tmp/p2p-nosy'), false)
     assert.equal(existsSync(join(node.state, 'services/nosy/data/kept')), true)
-    assert.equal(await node.call('nosy/run'), 'ERR_ACCESS_DENIED')
+    assert.equal(await node.call('nosy/run'), isSandboxed ? 'ran' : 'ERR_ACCESS_DENIED')
     await assert.rejects(node.call('nosy/connect', { port }), { code: 'P2P_RPC_SERVICE_FAILED' })
     const refused = node.log.findLast(({ message }) => message === 'Method failed')
     assert.match(JSON.stringify(refused?.fields), /manifest\.json.*net.*true/)
-    node.write({ 'nosy/manifest.json': '{"permissions":{"net":true,"read":["/etc/hostname"]}}' })
+    node.write({ 'nosy/manifest.json': JSON.stringify({ permissions: { net: true, read: [path] } }) })
     await node.manager.host.restart('nosy')
     assert.equal(await node.call('nosy/connect', { port }), 'connected')
-    assert.equal(await node.call('nosy/read'), readFileSync('/etc/hostname', 'utf8'))
-    assert.equal(await node.call('nosy/run'), 'ERR_ACCESS_DENIED')
+    assert.equal(await node.call('nosy/read', { path }), 'of the machine')
   })
 
   test('cannot reach the network from worker threads or child processes without the net permission', async (t) => {

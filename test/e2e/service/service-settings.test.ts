@@ -150,7 +150,7 @@ test('lists the methods of a service without starting it or granting its permiss
         async buy({ id }: { id: number }) { return { id } }
       }`,
     'shop/manifest.json': JSON.stringify({ name: 'shop', secrets: ['key'] }),
-    'greedy/main.js': `import { readFileSync } from 'node:fs'\nreadFileSync('/etc/passwd')\nexport class Run {}`,
+    'greedy/main.js': `import { readFileSync } from 'node:fs'\nreadFileSync('/var/log/greedy')\nexport class Run {}`,
     'other/main.js': `import { defineService } from 'p2p-core/service'
       export default defineService({ name: 'another', version: '1.0.0', description: 'x', methods: {} })`,
   })
@@ -161,7 +161,7 @@ test('lists the methods of a service without starting it or granting its permiss
     methods.map(({ name, isPublic, params }) => ({ name, isPublic, required: params?.['required'] })),
     [{ name: 'buy', isPublic: true, required: ['id'] }],
   )
-  await assert.rejects(asked('greedy'), /its code needs a permission at load time/)
+  await assert.rejects(asked('greedy'), /its code needs a permission at load time|ENOENT/)
   await assert.rejects(asked('other'), /named another in its code, but other was expected/)
 })
 

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { confinedCommand, confinementGap, nodeCommand } from '../../../../src/runtime/processes/confinement.ts'
+import {
+  confinedCommand,
+  confinementGap,
+  restrictedNodeCommand,
+} from '../../../../src/runtime/processes/confinement.ts'
 import type { Confinement } from '../../../../src/runtime/processes/sandbox-view.ts'
 import type { SystemTools } from '../../../../src/runtime/processes/system-tools.ts'
 
@@ -38,7 +42,7 @@ function granted(permissions: Partial<Confinement['permissions']>): Confinement 
 
 describe("Node's permission model", () => {
   test('lets a service read its folder, P2P Core and its data, and write its data', () => {
-    assert.deepEqual(nodeCommand(['host.js'], CONFINEMENT, BARE), [
+    assert.deepEqual(restrictedNodeCommand(['host.js'], CONFINEMENT, BARE), [
       process.execPath,
       '--permission',
       '--allow-fs-read=/srv/shop',
@@ -51,23 +55,21 @@ describe("Node's permission model", () => {
   })
 
   test('applies granted permissions, and allows native code only with childProcess', () => {
-    const args = nodeCommand([], granted({ net: true, read: ['/'], write: ['/var/out'] }), BARE)
+    const args = restrictedNodeCommand([], granted({ net: true, read: ['/'], write: ['/var/out'] }), BARE)
     assert.ok(args.includes('--allow-net') && args.includes('--allow-fs-read=*'))
     assert.ok(args.includes('--allow-fs-read=/var/out') && args.includes('--allow-fs-write=/var/out'))
     assert.equal(args.includes('--allow-addons') || args.includes('--allow-worker'), false)
-    const programs = nodeCommand([], granted({ childProcess: true }), BARE)
+    const programs = restrictedNodeCommand([], granted({ childProcess: true }), BARE)
     assert.ok(programs.includes('--allow-child-process') && programs.includes('--allow-addons'))
     assert.equal(programs.includes('--allow-net'), false)
   })
 
   test('uses a network namespace to deny the network before Node.js 25', () => {
     const netOf = (net: boolean, tools: SystemTools): string[] =>
-      nodeCommand([], granted({ net }), tools).filter((part) => !/=|--permission/.test(part))
+      restrictedNodeCommand([], granted({ net }), tools).filter((part) => !/=|--permission/.test(part))
     assert.deepEqual(netOf(true, OLD), [process.execPath], 'no option that this Node.js refuses')
     assert.deepEqual(netOf(false, { ...OLD, unshareNet: UNSHARE }), [...UNSHARE, process.execPath])
     assert.deepEqual(netOf(true, { ...OLD, unshareNet: UNSHARE }), [process.execPath])
-    const sandbox = { ...OLD, unshareNet: UNSHARE, bwrap: '/usr/bin/bwrap' }
-    assert.deepEqual(netOf(false, sandbox), [process.execPath], 'the sandbox does it')
   })
 })
 

@@ -8,8 +8,8 @@ function denied(fields: object): Error {
 
 test('suggests the permission to request for a permission model error', () => {
   assert.equal(
-    permissionRemedy(denied({ permission: 'FileSystemWrite', resource: '/etc/shop' })),
-    'Request the permission in manifest.json: "permissions": { "write" for /etc/shop }',
+    permissionRemedy(denied({ permission: 'FileSystemRead', resource: '/etc/shop' })),
+    'Request the permission in manifest.json: "permissions": { "read": ["/etc/shop"] }',
   )
   assert.equal(permissionRemedy(denied({})), 'Request the permission in manifest.json: "permissions": { "net": true }')
   assert.equal(permissionRemedy(denied({ permission: 'Inspector' })), undefined)

@@ -91,49 +91,15 @@ export class PythonDriver implements Driver {
     log: ServiceLog,
     handlers: ChildHandlers,
   ): Promise<LaunchedChild> {
-    const { clock, random, processes } = this.#needs
-    const { spec, id } = runSpec
-    const label = `service ${id}`
-    const gone = `the process exited. For details, run: p2p why ${spec.name}`
-
-    const link: { channel?: ChildChannel } = {}
     const request = await this.#spawnRequest(runSpec, load, packages)
-    const child = await spawnProcess(await processes.needs(), {
-      ...request,
-      log,
-      takeLink: (it) => link.channel?.receive(it),
-    })
-    const { socket, web } = child
-    if (!socket || !web) throw new Error('service process has no link socket')
-
-    const onControl = (message: unknown): void => service.receive(message)
-    const toPython = new ChildChannel({ label, pipe: socketPipe(socket), onCall: () => {}, onControl })
-    link.channel = toPython
-    closeWithSocket(socket, toPython, gone)
-
-    let toNode: ChildChannel
-    const toRuntime: ChildChannel = new ChildChannel({ label, pipe: memoryPipe(() => toNode, gone), ...handlers })
-    // This listener comes first, so that calls in flight fail because of the exit, and not as if their methods had thrown.
-    toPython.closed.addEventListener('abort', () => toNode.close(gone), { once: true })
-
-    const service = new PythonService({ clock, channel: toPython }, { hasNetwork: spec.permissions.net, packages })
-    void new ChildRuntime({
-      clock,
-      random,
-      load: (...loading) => service.load(...loading),
-      connect: (own) => (toNode = new ChildChannel({ label, pipe: memoryPipe(() => toRuntime, gone), ...own })),
-      openWebLink: () => web,
-      usage: () => service.usage,
-      exit: () => {
-        toPython.close(gone)
-        const limit = clock.after(EXIT_MS_MAX, () => child.kill())
-        void ended.then(() => limit.cancel())
-      },
-    })
+    const needs = await this.#needs.processes.needs()
+    const { child, channel, web } = await linkPython(this.#needs, runSpec, { packages, handlers }, (takeLink) =>
+      spawnProcess(needs, { ...request, log, takeLink }),
+    )
 
     const release = packages === undefined ? undefined : this.#needs.packages.use(packages)
     const ended = this.#exitOf(child, runSpec, log).finally(release)
-    return { channel: toRuntime, pid: child.pid, web, ended, usage: () => child.usage(), kill: () => child.kill() }
+    return { channel, pid: child.pid, web, ended, usage: () => child.usage(), kill: () => child.kill() }
   }
 
   async #spawnRequest(
@@ -179,6 +145,48 @@ export class PythonDriver implements Driver {
       return { cause: 'fault', reason: `failed to start process: ${String(error)}` }
     }
   }
+}
+
+/** Starts a Python process through `spawn`, and connects it to a `ChildRuntime` in this process. @returns also the channel to that runtime */
+export async function linkPython(
+  { clock, random }: Pick<PythonDriverNeeds, 'clock' | 'random'>,
+  { spec, id }: RunSpec,
+  { packages, handlers }: { packages: string | undefined; handlers: ChildHandlers },
+  spawn: (takeLink: (bytes: Buffer) => void) => Promise<SpawnedProcess>,
+): Promise<Pick<LaunchedChild, 'channel' | 'web'> & { child: SpawnedProcess }> {
+  const label = `service ${id}`
+  const gone = `the process exited. For details, run: p2p why ${spec.name}`
+
+  const link: { channel?: ChildChannel } = {}
+  const child = await spawn((bytes) => link.channel?.receive(bytes))
+  const { socket, web } = child
+  if (!socket || !web) throw new Error('service process has no link socket')
+
+  const onControl = (message: unknown): void => service.receive(message)
+  const toPython = new ChildChannel({ label, pipe: socketPipe(socket), onCall: () => {}, onControl })
+  link.channel = toPython
+  closeWithSocket(socket, toPython, gone)
+
+  let toNode: ChildChannel
+  const toRuntime: ChildChannel = new ChildChannel({ label, pipe: memoryPipe(() => toNode, gone), ...handlers })
+  // This listener comes first, so that calls in flight fail because of the exit, and not as if their methods had thrown.
+  toPython.closed.addEventListener('abort', () => toNode.close(gone), { once: true })
+
+  const service = new PythonService({ clock, channel: toPython }, { hasNetwork: spec.permissions.net, packages })
+  void new ChildRuntime({
+    clock,
+    random,
+    load: (...loading) => service.load(...loading),
+    connect: (own) => (toNode = new ChildChannel({ label, pipe: memoryPipe(() => toRuntime, gone), ...own })),
+    openWebLink: () => web,
+    usage: () => service.usage,
+    exit: () => {
+      toPython.close(gone)
+      const limit = clock.after(EXIT_MS_MAX, () => child.kill())
+      void Promise.allSettled([child.exited]).then(() => limit.cancel())
+    },
+  })
+  return { child, channel: toRuntime, web }
 }
 
 /** @throws {RpcError} P2P_SERVICE_START_FAILED */

@@ -11,14 +11,14 @@ import itertools
 import json
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from typing import Any, Callable
 
 from ._errors import CallError, ServiceError, StepError, describe_error, members_of
 from ._link import Call, Link, Message
 from ._step_loop import OpenStep, StepLoop
 from ._task import RunningTask, TaskStep
-from ._threads import TaskThreads, run_in_thread
+from ._threads import OWN_THREADS, run_in_thread
 from ._values import BadValue, to_json
 
 SECONDS_MAX = 366 * 24 * 60 * 60
@@ -26,7 +26,6 @@ SECONDS_MAX = 366 * 24 * 60 * 60
 NAME_CHARACTERS_MAX = 256
 #: The threads that all tasks share for their parallel steps. Without one, a task's steps take turns in its own.
 SPARE_THREADS = threading.Semaphore(128)
-THREADS = TaskThreads()
 CANCELLED_STEP = {"name": "CancelledError", "message": "the step was cancelled", "stack": []}
 
 #: The step whose function is running.
@@ -86,15 +85,10 @@ class Attempt(RunningTask):
             raise CallError("P2P_TASK_INVALID", f"The progress has {size} bytes, and the limit is {limit}")
         self._send({"action": "progress", "value": sendable})
 
-    async def run(self, method: Callable[[], Any]) -> Message:
+    async def run(self, method: Callable[[], Awaitable[Any]]) -> Message:
         """Runs the method, and waits for the steps that it has left running. Returns how the attempt has ended."""
         try:
-            if inspect.iscoroutinefunction(method):
-                value = await method()
-            else:
-                done, _ = await run_in_thread(THREADS.submit, functools.partial(self._run_plain, method))
-                value = await _awaited(done.result())
-            return _converted(value, "result")
+            return _converted(await method(), "result")
         except Exception as error:
             # The node knows whether that step would fail again.
             members = members_of(error)
@@ -104,6 +98,14 @@ class Attempt(RunningTask):
             raise
         finally:
             await self._finish()
+
+    async def run_function(self, function: Callable[[], Any]) -> Any:
+        """A thread that returns after the attempt's timeout has still done its work."""
+        if inspect.iscoroutinefunction(function):
+            return await function()
+
+        done, _ = await run_in_thread(OWN_THREADS.submit, functools.partial(self._run_plain, function))
+        return await _awaited(done.result())
 
     def extend_timeout(self) -> None:
         self._send({"action": "item"})
@@ -224,7 +226,7 @@ class Attempt(RunningTask):
                     held.callback(SPARE_THREADS.release)
                 else:
                     await held.enter_async_context(step.loop.own_thread)
-                done, is_cancelled = await run_in_thread(THREADS.submit, work)
+                done, is_cancelled = await run_in_thread(OWN_THREADS.submit, work)
             if not is_cancelled:
                 return await _awaited(done.result())
 

@@ -8,12 +8,15 @@ import contextvars
 import inspect
 import itertools
 import logging
-from collections.abc import AsyncIterator, Awaitable, Coroutine, Generator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Coroutine, Mapping
 from typing import Any, Callable, Literal, NamedTuple
 
 from ._link import CURRENT_CALL, Call, Link, Message
-from ._transaction import Transaction, is_in_event_loop
+from ._transaction import Transaction
 from ._values import BadValue, to_json
+from ._watched import Watched
+
+Response = concurrent.futures.Future[Message]
 
 
 class Proxy:
@@ -73,13 +76,16 @@ class Proxy:
         return self[_public(service)]
 
     async def _call(self, path: tuple[str, ...], params: Any, call: Call | None) -> Any:
+        number, pending = self._request(path, params, call)
+        response = await asyncio.wrap_future(pending)
+        return _items_of(self._link, number) if self._link and response.get("isStream") else response.get("value")
+
+    def _request(self, path: tuple[str, ...], params: Any, call: Call | None) -> tuple[int, Response]:
         if self._link is None:
             raise RuntimeError(f"Cannot call {'.'.join(path)} without a node. In a test, pass a mock as proxy_client")
 
         request = {"type": "call", "service": path[0], "method": path[-1], "params": params, **self._options}
-        number, pending = self._link.request({**request, "target": path[1]} if len(path) == 3 else request, call)
-        response = await asyncio.wrap_future(pending)
-        return _items_of(self._link, number) if response.get("isStream") else response.get("value")
+        return self._link.request({**request, "target": path[1]} if len(path) == 3 else request, call)
 
 
 class Route:
@@ -103,11 +109,16 @@ class Route:
         # Whichever task awaits the coroutine, it belongs to the call that has created it.
         call = self._proxy._bound_call or CURRENT_CALL.get()
         sendable = _sendable(params, "", f"Cannot call {name}")
-        if self._proxy._transaction is None:
-            return self._proxy._call(self._path, sendable, call)
+        if self._proxy._transaction is not None:
+            transaction = Transaction(self._proxy._transaction, f"Cannot call {name}", self._proxy._link, call)
+            return transaction.queue(self._path, sendable, self._proxy._options)
+        if self._path[1:-1] == ("later",):
+            return _confirmation(self._proxy._request(self._path, sendable, call)[1], f"Cannot call {name}")
 
-        transaction = Transaction(self._proxy._transaction, f"Cannot call {name}", self._proxy._link, call)
-        return transaction.queue(self._path, sendable, self._proxy._options)
+        coroutine = self._proxy._call(self._path, sendable, call)
+        # Python's warning about a missing `await` shows this name.
+        setattr(coroutine, "__qualname__", name)  # noqa: B010
+        return coroutine
 
 
 class Tasks:
@@ -127,50 +138,28 @@ class Tasks:
     def signal(self, task: str, name: str, data: Any = None, *, call: Call | None = None) -> Coroutine[Any, Any, None]:
         """Stores a signal, which is kept until the task waits for it. Without `data`, the task gets True."""
         given = {} if data is None else {"data": data}
-        return self._proxy(call=call).system.local.use_task(action="signal", task=task, name=name, **given)
+        return self._change({"action": "signal", "task": task, "name": name, **given}, call)
 
     def cancel(self, task: str, *, call: Call | None = None) -> Coroutine[Any, Any, bool]:
         """Cancels a running attempt, and starts no further one. Returns False if the task had already finished."""
-        return self._proxy(call=call).system.local.use_task(action="cancel", task=task)
+        return self._change({"action": "cancel", "task": task}, call)
+
+    def _change(self, params: Message, call: Call | None) -> Coroutine[Any, Any, Any]:
+        proxy = self._proxy(call=call)
+        # A test may have passed a mock.
+        if not isinstance(proxy, Proxy):
+            return proxy.system.local.use_task(**params)
+
+        failure = f"Cannot {params['action']} task {params['task']}"
+        sendable = _sendable(params, "", failure)
+        _, response = proxy._request(("system", "local", "use_task"), sendable, call or CURRENT_CALL.get())
+        return _confirmation(response, failure)
 
 
 class Event(NamedTuple):
     topic: str
     service: str
     node_id: str
-
-
-class Confirmation(Coroutine[Any, Any, None]):
-    """The node's response to a request that is already on its way. If nobody awaits it, a failure is logged.
-
-    It is a coroutine, because `asyncio.run` and `create_task` accept nothing else. A native one would warn if unused.
-    """
-
-    def __init__(self, response: concurrent.futures.Future[Message] | None) -> None:
-        self._response = response
-        self._is_awaited = False
-        self._waiting = self.__await__()
-        if response:
-            context = contextvars.copy_context()
-            response.add_done_callback(lambda done: context.run(self._report, done))
-
-    def __await__(self) -> Generator[Any, None, None]:
-        self._is_awaited = True
-        if self._response:
-            yield from asyncio.wrap_future(self._response).__await__()
-
-    def send(self, value: Any, /) -> Any:
-        return self._waiting.send(value)
-
-    def throw(self, /, *error: Any) -> Any:
-        return self._waiting.throw(*error)
-
-    def close(self) -> None:
-        self._waiting.close()
-
-    def _report(self, response: concurrent.futures.Future[Message]) -> None:
-        if not self._is_awaited and response.exception():
-            logging.getLogger(__name__).error("The node refused a request about events: %s", response.exception())
 
 
 class Events:
@@ -181,7 +170,7 @@ class Events:
         self._numbers = itertools.count(1)
         self._handlers: dict[int, Callable[..., Any]] = {}
         #: The subscriptions that must succeed for the service to start. None once it has started.
-        self._starting: list[Confirmation] | None = []
+        self._starting: list[Awaitable[None]] | None = []
 
     def publish(
         self, topic: str, data: Any = None, *, transaction: Any = None, call: Call | None = None
@@ -192,16 +181,12 @@ class Events:
 
         With `transaction`, it is published only if that commits. An `async` function must then await the result.
         """
-        sendable = _sendable(data, "data", f"Cannot publish {topic}")
+        failure = f"Cannot publish {topic}"
+        sendable = _sendable(data, "data", failure)
+        call = call or CURRENT_CALL.get()
         if transaction is not None:
-            joined = Transaction(transaction, f"Cannot publish {topic}", self._link, call or CURRENT_CALL.get())
-            if is_in_event_loop():
-                return joined.publish(topic, sendable)
-
-            asyncio.run(joined.publish(topic, sendable))
-            return Confirmation(None)
-
-        return self._request({"type": "publish", "topic": topic, "data": sendable}, call or CURRENT_CALL.get())
+            return Transaction(transaction, failure, self._link, call).publish(topic, sendable)
+        return self._request({"type": "publish", "topic": topic, "data": sendable}, failure, call)
 
     def subscribe(
         self, pattern: str, handler: Callable[..., Any], *, delivery: Literal["balanced", "all"] = "balanced"
@@ -210,37 +195,33 @@ class Events:
         number = next(self._numbers)
         self._handlers[number] = handler
         request = {"type": "subscribe", "subscription": number, "pattern": pattern, "delivery": delivery}
-        confirmation = self._request(request)
+        confirmation = self._request(request, f"Cannot subscribe to {pattern}")
         if self._starting is not None:
-            confirmation._is_awaited = True
             self._starting.append(confirmation)
 
         def unsubscribe() -> None:
             if self._handlers.pop(number, None):
-                self._request({"type": "unsubscribe", "subscription": number})
+                self._request({"type": "unsubscribe", "subscription": number}, f"Cannot unsubscribe from {pattern}")
 
         return unsubscribe
 
-    def _request(self, message: Message, call: Call | None = None) -> Confirmation:
-        return Confirmation(self._link.request(message, call)[1] if self._link else None)
+    def _request(self, message: Message, failure: str, call: Call | None = None) -> Watched:
+        return _confirmation(self._link.request(message, call)[1], failure) if self._link else Watched(asyncio.sleep(0))
 
     async def _started(self) -> None:
         starting, self._starting = self._starting, None
         for confirmation in starting or []:
             await confirmation
 
-    def _handler_of(self, request: Message) -> tuple[Callable[..., Any] | None, tuple[Any, ...]]:
-        """Returns the handler of an event, unless it has unsubscribed, and its arguments."""
+    def _handler_of(self, request: Message) -> tuple[Callable[..., Any] | None, Event, bool]:
+        """Returns the handler of an event, unless it has unsubscribed, the event, and whether the handler takes it."""
         handler = self._handlers.get(request["subscription"])
-        arguments = (
-            request.get("data"),
-            Event(request["topic"], request["from"]["service"], request["from"]["nodeId"]),
-        )
+        event = Event(request["topic"], request["from"]["service"], request["from"]["nodeId"])
         try:
-            inspect.signature(handler or print).bind(*arguments)
+            inspect.signature(handler or print).bind(None, event)
         except (TypeError, ValueError):
-            return handler, arguments[:1]
-        return handler, arguments
+            return handler, event, False
+        return handler, event, True
 
 
 def milliseconds(seconds: float | None) -> int | None:
@@ -259,6 +240,23 @@ def _sendable(value: Any, root: str, failure: str) -> Any:
         return to_json(value)
     except BadValue as error:
         raise ValueError(f"{failure}: {error.place(root)} {error}") from None
+
+
+def _confirmation(response: Response, failure: str) -> Watched:
+    """The request is already on its way, so a missing `await` loses nothing. A failure is then logged."""
+
+    async def wait() -> Any:
+        return (await asyncio.wrap_future(response)).get("value")
+
+    def log_failure(context: contextvars.Context) -> None:
+        if error := response.exception():
+            context.run(logging.getLogger(__name__).error, "%s: %s", failure, error)
+
+    def watch() -> None:
+        context = contextvars.copy_context()
+        response.add_done_callback(lambda _: log_failure(context))
+
+    return Watched(wait(), watch)
 
 
 async def _result_of(info: Awaitable[Message]) -> Any:

@@ -6,7 +6,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import functools
-import importlib.util
+import importlib
 import inspect
 import logging
 import os
@@ -15,53 +15,26 @@ import signal
 import site
 import sys
 import time
-from collections.abc import AsyncGenerator
 from typing import Any, Callable
 
+from . import _django
+from ._around import IncomingCall, Runner, surround
 from ._attempt import Attempt
 from ._errors import CallError, Refusal, describe_error
 from ._link import CURRENT_CALL, Call, Link, Message
+from ._logs import send_logs_to
 from ._methods import Method
 from ._shapes import Shape, Shapes
-from ._threads import run_in_thread
+from ._streams import Stream, UnreadStream, run_generator, run_plain_generator
+from ._stuck import StuckThreads
+from ._threads import OWN_THREADS, Submit, run_in_thread, set_service_loop
 from ._values import BadValue, printable
-from .service import STARTING_RUNTIME, BaseService, NodeConfig, Runtime, ServiceStatus, marked_methods
+from .service import STARTING_RUNTIME, BaseService, NodeConfig, Runtime, ServiceStatus, has_around_call, marked_methods
 
 LINK_DESCRIPTOR = 3
-#: How many calls of methods without `async` run at once. The others wait. Tasks have threads of their own.
+#: How many calls of methods without `async` run at once. The others wait. Tasks and streams have threads of their own.
 THREADS_MAX = 40
-LOG_CHARACTERS_MAX = 16_384
-RECORD_ATTRIBUTES = {*vars(logging.makeLogRecord({})), "message", "asctime"}
-LEVELS = ("DEBUG", "DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL")
-
-
-class NodeLog(logging.Handler):
-    """Sends every logger's records to the node, with `extra` as their fields."""
-
-    def __init__(self, link: Link) -> None:
-        super().__init__()
-        self._link = link
-
-    def emit(self, record: logging.LogRecord) -> None:
-        try:
-            if self._link.is_forked:
-                print(record.levelname, self.format(record), file=sys.stderr)
-            else:
-                self._link.notify(self._message_of(record), CURRENT_CALL.get())
-        except Exception:
-            self.handleError(record)
-
-    def _message_of(self, record: logging.LogRecord) -> Message:
-        fields = {name: value for name, value in vars(record).items() if name not in RECORD_ATTRIBUTES}
-        message = {
-            "type": "log",
-            "level": LEVELS[min(record.levelno // 10, 5)],
-            "message": record.getMessage()[:LOG_CHARACTERS_MAX],
-            "fields": printable(fields),
-        }
-        if record.exc_info and record.exc_info[1]:
-            message["error"] = describe_error(record.exc_info[1])
-        return message
+ENTRY_FOLDER = os.path.join(os.path.dirname(__file__), "_entry")
 
 
 class Host:
@@ -72,18 +45,17 @@ class Host:
         self._link = link
         self._loop = loop
         self._threads = concurrent.futures.ThreadPoolExecutor(THREADS_MAX)
+        self._stuck = StuckThreads(link, THREADS_MAX)
         self._service: Any = None
         self._config: Shape | None = None
         self._methods: dict[str, Method] = {}
         self._running: dict[int, tuple[asyncio.Task[None], Call]] = {}
-        self._streams: dict[int, tuple[AsyncGenerator[Any, None], Method, Call]] = {}
+        self._streams: dict[int, Stream] = {}
         self._attempts: dict[int, Attempt] = {}
-        self._closing: set[asyncio.Task[None]] = set()
         self._handlers = {
             "load": self._load,
             "initialize": self._initialize,
             "call": self._call,
-            "next": self._next,
             "event": self._event,
             "reconfigure": self._reconfigure,
             "cleanup": self._cleanup,
@@ -106,6 +78,11 @@ class Host:
             self._link.settle(message)
         elif kind == "cancel":
             self._cancel(message["id"])
+        elif kind == "next":
+            if stream := self._streams.get(message["stream"]):
+                stream.ask(message["id"])
+            else:
+                self._link.send({"type": "result", "id": message["id"], "isDone": True})
         elif kind == "task":
             if attempt := self._attempts.get(message["attempt"]):
                 attempt.receive(message)
@@ -133,16 +110,23 @@ class Host:
                 logging.getLogger(__name__).critical("The service called sys.exit", exc_info=error)
             raise
         finally:
-            call.has_ended = call.id not in self._streams
+            call.has_ended = True
 
     def _respond(self, request: Message, response: Message) -> None:
         try:
-            self._link.send({"type": "result", "id": request["id"], **response})
+            self._send_response(request["id"], {"type": "result", **response})
         except CallError as error:
             if "task" not in request:
                 raise
             # A task whose result is too large has still succeeded.
-            self._link.send({"type": "result", "id": request["id"], "value": {"invalid": str(error)}})
+            self._send_response(request["id"], {"type": "result", "value": {"invalid": str(error)}})
+
+    def _send_response(self, number: int, response: Message) -> None:
+        """The outcome of a stream goes to the request that is waiting for its next item."""
+        stream = self._streams.get(number)
+        for request in stream.requests if stream else [number]:
+            self._link.send({**response, "id": request})
+        self._streams.pop(number, None)
 
     def _finished(self, number: int, task: asyncio.Task[None]) -> None:
         del self._running[number]
@@ -154,9 +138,9 @@ class Host:
     def _fail(self, number: int, error: BaseException) -> None:
         described = describe_error(error)
         try:
-            self._link.send({"type": "error", "id": number, "error": described})
+            self._send_response(number, {"type": "error", "error": described})
         except CallError:
-            self._link.send({"type": "error", "id": number, "error": {**described, "details": {}, "cause": None}})
+            self._send_response(number, {"type": "error", "error": {**described, "details": {}, "cause": None}})
 
     def _cancel(self, number: int) -> None:
         if number in self._running:
@@ -164,27 +148,35 @@ class Host:
             call.is_cancelled = True
             task.cancel()
 
-        if number in self._streams:
-            items, _, call = self._streams.pop(number)
-            call.is_cancelled = call.has_ended = True
-            closing = self._loop.create_task(_close(items))
-            self._closing.add(closing)
-            closing.add_done_callback(self._closing.discard)
+    async def _invoke(self, incoming: IncomingCall, function: Callable[[], Any], run: Runner) -> Any:
+        if has_around_call(self._class):
+            work = functools.partial(surround, self._service.around_call, incoming, function, run)
+        else:
+            work = functools.partial(run, function)
+        return await (_django.on_event_loop(work) if _django.has_django() else work())
 
-    async def _run(self, function: Callable[..., Any], /, *arguments: Any, **named: Any) -> Any:
+    def _runner(self, incoming: IncomingCall, function: Callable[[], Any]) -> Runner:
+        # A stream waits for its reader, and a plain `around_call` waits for an `async` method.
+        only_waits = incoming.call.id in self._streams or inspect.iscoroutinefunction(function)
+        return functools.partial(self._run, incoming, OWN_THREADS.submit if only_waits else self._threads.submit)
+
+    async def _run(self, incoming: IncomingCall, submit: Submit, function: Callable[[], Any]) -> Any:
         """Awaits an `async` function, and gives any other a thread."""
         if inspect.iscoroutinefunction(function):
-            return await function(*arguments, **named)
+            return await function()
 
         # A thread counts towards `concurrency` until it returns.
-        work = functools.partial(function, *arguments, **named)
-        done, is_cancelled = await run_in_thread(self._threads.submit, work)
+        call = incoming.call
+        try:
+            done, is_cancelled = await run_in_thread(submit, function, lambda: self._stuck.add(call, incoming.method))
+        finally:
+            self._stuck.remove(call)
         if is_cancelled:
             raise asyncio.CancelledError
 
         # A decorator may hide an `async` function in a plain one.
         result = done.result()
-        return await result if inspect.iscoroutine(result) else result
+        return await result if inspect.isawaitable(result) else result
 
     async def _load(self, request: Message) -> Message:
         if "packages" in request:
@@ -233,44 +225,48 @@ class Host:
 
     async def _call(self, request: Message) -> Message:
         method = self._methods[request["method"]]
-        # An attribute of the service, such as `status`, may hide a method of the same name.
-        function = method.definition.__get__(self._service, self._class)
-        params = method.read_params(request["params"])
-        if "task" in request:
-            work = functools.partial(function, **params)
-            return {
-                "value": await self._attempt(request, functools.partial(_drain, work) if method.is_stream else work)
-            }
-        if not method.is_stream:
-            return {"value": method.write_result(await self._run(function, **params))}
-
-        self._streams[request["id"]] = (function(**params), method, CURRENT_CALL.get() or Call.of(request))
-        return {"isStream": True}
-
-    async def _attempt(self, request: Message, method: Callable[[], Any]) -> Message:
-        number = request["task"]["number"]
         call = self._running[request["id"]][1]
-        call.task = attempt = self._attempts[number] = Attempt(self._link, call, request["task"])
+        incoming = IncomingCall(method.name, method.read_params(request["params"]), call)
+        # An attribute of the service, such as `status`, may hide a method of the same name.
+        function = _bind(method.definition.__get__(self._service, self._class), incoming.params)
+
+        if "task" in request:
+            return {"value": await self._attempt(request["task"], method, incoming, function)}
+        if method.is_stream:
+            return await self._stream(method, incoming, function)
+        return {"value": method.write_result(await self._invoke(incoming, function, self._runner(incoming, function)))}
+
+    async def _attempt(self, task: Message, method: Method, incoming: IncomingCall, function: Callable[[], Any]) -> Any:
+        call = incoming.call
+        call.task = attempt = self._attempts[task["number"]] = Attempt(self._link, call, task)
+        if method.is_stream:
+            function = _producer(method, function, UnreadStream(attempt), call)
         try:
-            return await attempt.run(method)
+            return await attempt.run(lambda: self._invoke(incoming, function, attempt.run_function))
         finally:
-            del self._attempts[number]
+            del self._attempts[task["number"]]
 
-    async def _next(self, request: Message) -> Message:
-        if request["stream"] not in self._streams:
-            return {"isDone": True}
-
-        items, method, call = self._streams[request["stream"]]
-        CURRENT_CALL.set(call)
+    async def _stream(self, method: Method, incoming: IncomingCall, function: Callable[[], Any]) -> Message:
+        stream = self._streams[incoming.call.id] = Stream(self._link, incoming.call, method.write_result)
+        produce = _producer(method, function, stream, incoming.call)
         try:
-            return {"value": method.write_result(await items.__anext__())}
-        except StopAsyncIteration:
-            return {"isDone": True}
+            if await self._invoke(incoming, produce, self._runner(incoming, produce)) is not None:
+                raise TypeError(f"around_call returned a value for the stream {method.name}. Return None, or raise")
+            await stream.open()
+        except BaseException as error:
+            # The error is the response to the reader's next request.
+            if not incoming.call.is_cancelled and not isinstance(error, (SystemExit, GeneratorExit)):
+                await stream.wait_for_reader()
+            raise
+        return {"isDone": True}
 
     async def _event(self, request: Message) -> Message:
-        handler, arguments = self._runtime.events._handler_of(request)
+        handler, event, takes_event = self._runtime.events._handler_of(request)
         if handler:
-            await self._run(handler, *arguments)
+            name = getattr(handler, "__name__", event.topic)
+            incoming = IncomingCall(name, {"data": request.get("data")}, self._running[request["id"]][1], event)
+            function = functools.partial(handler, request.get("data"), *([event] if takes_event else []))
+            await self._invoke(incoming, function, self._runner(incoming, function))
         return {}
 
     async def _reconfigure(self, request: Message) -> Message:
@@ -316,29 +312,24 @@ async def _run_hook(hook: Callable[[], Any]) -> None:
         await result
 
 
-async def _drain(stream: Callable[[], AsyncGenerator[Any, None]]) -> None:
-    """Nobody reads the items of a stream that runs as a task, but each shows that it is making progress."""
-    call = CURRENT_CALL.get()
-    async for _ in stream():
-        if call and isinstance(call.task, Attempt):
-            call.task.extend_timeout()
-        await asyncio.sleep(0)
+def _bind(function: Callable[..., Any], params: dict[str, Any]) -> Callable[[], Any]:
+    """Reads `params` only when it is called, because `around_call` may change them."""
+
+    async def run() -> Any:
+        return await function(**params)
+
+    return run if inspect.iscoroutinefunction(function) else lambda: function(**params)
 
 
-async def _close(items: AsyncGenerator[Any, None]) -> None:
-    # A generator that is producing an item ends through the cancellation of that request.
-    with contextlib.suppress(RuntimeError):
-        await items.aclose()
+def _producer(method: Method, start: Callable[[], Any], stream: Stream | UnreadStream, call: Call) -> Callable[[], Any]:
+    if method.is_async_stream:
+        return functools.partial(run_generator, start, stream, call)
+    return functools.partial(run_plain_generator, start, stream)
 
 
 def _import_service(folder: str) -> type[BaseService]:
-    """Imports main.py as a package too, so that both `import models` and `from .models import Order` work."""
-    sys.path.insert(0, folder)
-    path = os.path.join(folder, "main.py")
-    spec = importlib.util.spec_from_file_location("main", path, submodule_search_locations=[folder])
-    assert spec and spec.loader
-    module = sys.modules["main"] = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
+    sys.path[:0] = [ENTRY_FOLDER, folder]
+    module = importlib.import_module("main")
 
     cls = getattr(module, "Run", None)
     if not (isinstance(cls, type) and issubclass(cls, BaseService)):
@@ -350,9 +341,10 @@ def main() -> None:
     # The node handles Ctrl-C in a terminal.
     signal.signal(signal.SIGINT, lambda *_: None)
     link = Link(LINK_DESCRIPTOR)
-    logging.basicConfig(level=logging.INFO, handlers=[NodeLog(link)], format="%(message)s")
+    send_logs_to(link)
 
     loop = asyncio.new_event_loop()
     asyncio.set_event_loop(loop)
+    set_service_loop(loop)
     loop.add_reader(link.socket, Host(link, loop).read)
     loop.run_forever()

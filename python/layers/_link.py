@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import concurrent.futures
 import contextlib
 import contextvars
@@ -28,6 +29,8 @@ JSON_FRAME = 2
 #: The limit of a frame is 8 MiB. The node needs the rest for its own header.
 MESSAGE_BYTES_MAX = 8 * 1024 * 1024 - 4096
 READ_BYTES = 64 * 1024
+#: How long a thread waits for another that is writing, before it leaves its frame to that one.
+WRITE_WAIT_SECONDS = 1
 LONG_NUMBER = re.compile(r"[:,\[]-?\d{16}")
 
 _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, check_circular=False, allow_nan=False).encode
@@ -73,7 +76,9 @@ class Link:
         self.socket.set_inheritable(False)
         #: A forked process must not write to its parent's connection.
         self.is_forked = False
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
+        self._frames: collections.deque[bytes] = collections.deque()
+        self._is_writing = False
         self._received = bytearray()
         self._ids = itertools.count(1)
         self._waiting: dict[int, concurrent.futures.Future[Message]] = {}
@@ -90,9 +95,15 @@ class Link:
             text = f"Message is too large: {len(payload)} bytes exceeds the limit of 8 MiB. Split it up or use a stream"
             raise CallError("P2P_TRANSPORT_TOO_LARGE", text)
 
-        # If the node has gone, the event loop is about to notice.
-        with self._lock, contextlib.suppress(ConnectionError):
-            self.socket.sendall(HEADER.pack(len(payload), JSON_FRAME) + payload)
+        self._frames.append(HEADER.pack(len(payload), JSON_FRAME) + payload)
+        # A finalizer may run in the thread that is writing. It may send too, or wait for a lock that this thread holds.
+        while self._frames and self._lock.acquire(timeout=WRITE_WAIT_SECONDS):
+            try:
+                if self._is_writing:
+                    return
+                self._write_frames()
+            finally:
+                self._lock.release()
 
     def notify(self, message: Message, call: Call | None) -> None:
         """Sends a message as part of `call`."""
@@ -141,6 +152,16 @@ class Link:
             text = received[HEADER.size : end].decode()
             del received[:end]
             yield _decode_long(text) if LONG_NUMBER.search(text) else _decode(text)
+
+    def _write_frames(self) -> None:
+        self._is_writing = True
+        try:
+            while self._frames:
+                # If the node has gone, the event loop is about to notice.
+                with contextlib.suppress(ConnectionError):
+                    self.socket.sendall(self._frames.popleft())
+        finally:
+            self._is_writing = False
 
     def _leave(self) -> None:
         self.is_forked = True

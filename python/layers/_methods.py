@@ -11,6 +11,7 @@ from ._errors import Refusal
 from ._link import Message
 from ._shapes import NO_DEFAULT, Field, Shapes, annotations_of, resolve, signature_of
 from ._values import BadValue, to_json
+from .service import has_around_call
 
 
 class Method:
@@ -20,9 +21,11 @@ class Method:
         self.definition = inspect.getattr_static(cls, name)
         self._options = function._service_method
         self._function = inspect.unwrap(function)
-        self.is_stream = inspect.isasyncgenfunction(self._function)
-        if inspect.isgeneratorfunction(self._function):
-            raise TypeError(f"{name} is a generator. To stream its items, define it with async def ({self._place})")
+        self.is_async_stream = any(map(inspect.isasyncgenfunction, (function, self._function)))
+        self.is_stream = self.is_async_stream or inspect.isgeneratorfunction(self._function)
+        if self._options.get("cacheTtlMs") and has_around_call(cls):
+            fix = "Remove cache_ttl or around_call"
+            raise TypeError(f"{name} has cache_ttl, but cached results would bypass around_call. {fix} ({self._place})")
 
         classes = {key: it for key, it in vars(cls).items() if isinstance(it, type)}
         namespace = {**self._function.__globals__, **classes}

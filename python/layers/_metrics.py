@@ -18,7 +18,8 @@ class Metrics:
         self.counters: dict[str, float] = {}
         self.gauges: dict[str, float] = {}
         self.timers: dict[str, dict[str, float]] = {}
-        self._lock = threading.Lock()
+        # A finalizer may record a metric while its thread holds the lock.
+        self._lock = threading.RLock()
 
     def increment(self, name: str, value: float = 1) -> None:
         with self._lock:
@@ -50,7 +51,7 @@ class Metrics:
 
     def snapshot(self) -> dict[str, Any]:
         with self._lock:
-            timers = {name: dict(timer) for name, timer in self.timers.items()}
+            timers = {name: dict(timer) for name, timer in self.timers.copy().items()}
             return {"counters": dict(self.counters), "gauges": dict(self.gauges), "timers": timers}
 
     def _accepts(self, names: dict[str, Any], name: str, value: object) -> bool:

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import inspect
 import json
+import logging
 import re
 import sys
 from collections.abc import Coroutine, Sequence
@@ -13,6 +14,8 @@ from typing import Any, Callable
 
 from ._errors import CallError
 from ._link import Call, Link, Message
+from ._threads import is_in_event_loop
+from ._watched import Watched
 
 PROBE = (
     "SELECT txid_current()::text, "
@@ -53,9 +56,21 @@ class Transaction:
         given = {"delay_ms": options.get("delayMs"), "id": options.get("taskId"), "key": options.get("key")}
         task = {"method": f"{path[0]}/{path[-1]}", "params": params}
         task.update((name, it) for name, it in given.items() if it is not None)
-        return self._write({"task": task}, options.get("subject"))
+        return self._start(self._write({"task": task}, options.get("subject")))
 
-    async def publish(self, topic: str, data: Any) -> None:
+    def publish(self, topic: str, data: Any) -> Coroutine[Any, Any, Any]:
+        return self._start(self._publish(topic, data))
+
+    def _start(self, write: Coroutine[Any, Any, Any]) -> Coroutine[Any, Any, Any]:
+        """A thread writes immediately. On an event loop, a write that nobody awaits would race with the commit."""
+        if is_in_event_loop():
+            text = f"{self._failure}: it was not awaited, so the transaction does not contain it. Add await"
+            return Watched(write, lambda: logging.getLogger(__name__).error(text))
+
+        # The connection belongs to this thread, and would block the service's event loop.
+        return Watched(_result(asyncio.run(write)))
+
+    async def _publish(self, topic: str, data: Any) -> None:
         text = json.dumps(data, separators=(",", ":"), ensure_ascii=False)
         await self._write({"event": {"topic": topic, "data": text}}, None)
 
@@ -77,14 +92,6 @@ class Transaction:
 
     def _invalid(self, reason: str) -> CallError:
         return CallError("P2P_TASK_TRANSACTION_INVALID", f"{self._failure}: {reason}")
-
-
-def is_in_event_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
 
 
 def _query_of(given: Any) -> Query | None:

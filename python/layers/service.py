@@ -13,17 +13,20 @@ import time
 from collections.abc import Awaitable, Sequence
 from typing import Any, Callable, Literal, NamedTuple, TypeVar, overload
 
+from ._around import IncomingCall
 from ._clients import Event, Events, Proxy, Tasks, milliseconds
 from ._errors import CallError, ServiceError, StepError
 from ._link import CURRENT_CALL, Call, Link
 from ._metrics import Metrics
 from ._task import NO_TASK, RetryPolicy, RunningTask, TaskStep, describe_retry
+from ._threads import run_async
 
 __all__ = [
     "BaseService",
     "Call",
     "CallError",
     "Event",
+    "IncomingCall",
     "RetryPolicy",
     "RunningTask",
     "ServiceError",
@@ -33,6 +36,7 @@ __all__ = [
     "TaskStep",
     "current_call",
     "current_task",
+    "run_async",
     "service_method",
 ]
 
@@ -110,7 +114,7 @@ class BaseService:
     tasks: Tasks
     config: Any
     secrets: dict[str, str]
-    #: The only directory that is always writable. It is kept across updates.
+    #: A writable directory that is kept across updates.
     data_directory: str
 
     def __init__(self, service_name: str, proxy_client: Any = None) -> None:
@@ -147,6 +151,14 @@ class BaseService:
     def reconfigure(self) -> Awaitable[None] | None:
         """With `"reload": "signal"`, runs after `config` or `secrets` have changed. Raising rolls the change back."""
         return _Done()
+
+    def around_call(self, incoming: IncomingCall, next: Callable[[], Any]) -> Any:
+        """Override this to wrap every call, task, event and stream. What it returns or raises goes to the caller.
+
+        An `async def` runs on the event loop, and awaits `next()`. A plain `def` runs in the thread of a plain method,
+        and its `next()` returns the result. For a stream, `next()` lasts until the stream has ended.
+        """
+        return next()
 
     def report_health(self, health: Literal["healthy", "failing"], reason: str | None = None) -> None:
         """Calls prefer healthy instances to a failing one."""
@@ -241,7 +253,7 @@ def service_method(
     former_names: Sequence[str] | None = None,
     retry: RetryPolicy | None = None,
 ) -> Any:
-    """Makes a method callable. Its type hints become its schema, and an async generator becomes a stream.
+    """Makes a method callable. Its type hints become its schema, and a generator becomes a stream.
 
     The options mean what they do in TypeScript (docs/reference/python.md). Times are in seconds, and `rate` is the
     calls per minute and the burst. `description` defaults to the first paragraph of the docstring. In a project,
@@ -277,6 +289,10 @@ def service_method(
         return function
 
     return mark
+
+
+def has_around_call(cls: type) -> bool:
+    return getattr(cls, "around_call") is not BaseService.around_call  # noqa: B009
 
 
 def marked_methods(cls: type) -> dict[str, Any]:

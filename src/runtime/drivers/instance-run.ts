@@ -75,8 +75,8 @@ export interface RunEvents {
   cutOff?(): void
   /** Whether the run is being stopped, and no other follows it. */
   isStoppingForGood?(): boolean
-  /** Called when a task has ignored its timeout for so long that only a new instance can end it. */
-  stuck?(reason: string): void
+  /** Called when a task or threads have ignored their timeout for so long that only a new instance can end them. */
+  stuck?: (reason: string) => void
   ended(end: RunExit): void
 }
 

@@ -552,7 +552,7 @@ export class InstanceSupervisor {
       instance: this.id,
       reason,
     }
-    this.#needs.log.warning('Replacing an instance with a stuck task', { ...fields })
+    this.#needs.log.warning('Replacing a stuck instance', { ...fields })
     this.note(`The instance is being replaced, because ${reason}. Its other tasks finish first`)
     this.#owner.replaceStuck(this)
   }

@@ -98,12 +98,14 @@ async function act({ kind, name, ...action }, call) {
   return task.step(name, fail).catch((error) => error.reason ?? error.details?.reason ?? 'other')
 }`
 
-/** The methods of a Python service. `flow_plain` has one `asyncio.run` for each action. */
+/** The methods of a Python service. `flow_plain` has one `run_async` for each action, and `flow_own_loops` one `asyncio.run`. */
 export const PYTHON_WORKFLOWS = `counts = collections.defaultdict(collections.Counter)
 @service_method(retry={"attempts": 100, "delays": [0]})
 async def flow_async(self, actions): return await self.perform(actions)
 @service_method(retry={"attempts": 100, "delays": [0]})
-def flow_plain(self, actions): return [asyncio.run(self.act(**it)) for it in actions]
+def flow_plain(self, actions): return [run_async(self.act(**it)) for it in actions]
+@service_method(retry={"attempts": 100, "delays": [0]})
+def flow_own_loops(self, actions): return [asyncio.run(self.act(**it)) for it in actions]
 @service_method(public=True)
 async def runs(self, task): return dict(self.counts[task])
 async def perform(self, actions): return [await self.act(**it) for it in actions]

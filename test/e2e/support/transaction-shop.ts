@@ -159,7 +159,7 @@ class Run(BaseService):
 
         def write(target, name):
             self.events.publish("order.placed", {"text": f"{library} {name}"}, transaction=target)
-            return asyncio.run(self.proxy(transaction=target).jobs.later.note(text=f"{library} {name}"))["task"]
+            return run_async(self.proxy(transaction=target).jobs.later.note(text=f"{library} {name}"))["task"]
 
         with contextlib.suppress(Undo), begin():
             write(link, "rolled back")

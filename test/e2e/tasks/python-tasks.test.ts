@@ -46,7 +46,9 @@ async def careless(self):
     self.count("unwound")
   return self.count("went on")
 @service_method
-def careless_plain(self): return asyncio.run(self.careless())
+def careless_plain(self): return run_async(self.careless())
+@service_method
+def careless_own_loop(self): return asyncio.run(self.careless())
 @service_method
 async def race(self):
   task = current_task()
@@ -103,6 +105,15 @@ async def deadline(self):
 @service_method
 async def streaming(self):
   yield await current_task().step("a", lambda: self.count("run"))
+@service_method
+def streaming_plain(self):
+  yield run_async(current_task().step("a", lambda: self.count("run")))
+@service_method(public=True)
+def forget(self): self.proxy.py.later.remember(); self.proxy(key=" " * 9999).py.later.remember()
+@service_method(public=True)
+async def forget_async(self): self.proxy.py.later.remember()
+@service_method
+def remember(self): self.counts["forgotten"]["run"] += 1
 everyone = threading.Event()
 @service_method
 def crowd(self):
@@ -121,6 +132,7 @@ test('Python services run tasks', { skip }, async (t) => {
       ['ts', 'flow'],
       ['py', 'flow_async'],
       ['py', 'flow_plain'],
+      ['py', 'flow_own_loops'],
     ] as const
 
     const checks = fc.sample(WORKFLOW, 25).flatMap((actions) =>
@@ -146,7 +158,7 @@ test('Python services run tasks', { skip }, async (t) => {
   })
 
   await t.test('a task that waits has unwound, whatever it catches', async () => {
-    for (const method of ['careless', 'careless_plain']) {
+    for (const method of ['careless', 'careless_plain', 'careless_own_loop']) {
       const task = await queue(method)
       assert.deepEqual((await stateIs(task, 'sleeping')).waitsFor, ['go'])
       assert.deepEqual(await runs(task), { unwound: 1 })
@@ -232,8 +244,23 @@ test('Python services run tasks', { skip }, async (t) => {
       ({ heard }) => heard === 1,
     )
 
-    const task = await queue('streaming')
-    assert.deepEqual([await result(task), await runs(task)], [null, { run: 1 }])
+    for (const method of ['streaming', 'streaming_plain']) {
+      const task = await queue(method)
+      assert.deepEqual([await result(task), await runs(task)], [null, { run: 1 }])
+    }
+  })
+
+  await t.test('a task is queued even without await, or its refusal is logged', async () => {
+    await call('py/forget')
+    await call('py/forget_async')
+    await eventually(
+      () => runs('forgotten'),
+      (counts) => counts['run'] === 2,
+    )
+    await eventually(
+      () => run('logs', 'shop-py'),
+      (text) => /ERROR.*Cannot call proxy\.py\.later\.remember: .*key/.test(text),
+    )
   })
 
   await t.test('a task whose process dies is reported as crashed', async () => {

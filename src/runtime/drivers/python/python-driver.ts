@@ -57,7 +57,7 @@ export class PythonDriver implements Driver {
         const hasSandbox = (await systemTools()).bwrap !== undefined
         return prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec, hasSandbox)
       },
-      launch: (load, log, handlers) => this.#launch(runSpec, { load, packages }, log, handlers),
+      launch: (load, log, handlers) => this.#launch(runSpec, { load, packages, events }, log, handlers),
     }
     return new ChildRun(this.#needs, launcher, runSpec, events)
   }
@@ -87,14 +87,17 @@ export class PythonDriver implements Driver {
 
   async #launch(
     runSpec: RunSpec,
-    { load, packages }: { load: LoadRequest; packages: string | undefined },
+    { load, packages, events }: { load: LoadRequest; packages: string | undefined; events: RunEvents },
     log: ServiceLog,
     handlers: ChildHandlers,
   ): Promise<LaunchedChild> {
     const request = await this.#spawnRequest(runSpec, load, packages)
     const needs = await this.#needs.processes.needs()
-    const { child, channel, web } = await linkPython(this.#needs, runSpec, { packages, handlers }, (takeLink) =>
-      spawnProcess(needs, { ...request, log, takeLink }),
+    const { child, channel, web } = await linkPython(
+      this.#needs,
+      runSpec,
+      { packages, handlers, onStuck: events.stuck },
+      (takeLink) => spawnProcess(needs, { ...request, log, takeLink }),
     )
 
     const release = packages === undefined ? undefined : this.#needs.packages.use(packages)
@@ -110,7 +113,8 @@ export class PythonDriver implements Driver {
     const { spec, id, mask } = runSpec
     const { memoryMb, cpus, processes = PROCESSES_MAX } = spec.manifest.limits ?? {}
     const root = spec.root && realpathSync(spec.root)
-    const path = [...(root === undefined ? [] : builtPath(load.folder, root)), servicePath()].join(delimiter)
+    const built = root === undefined ? [] : builtPath(load.folder, root)
+    const path = [...built, ...(packages === undefined ? [] : [join(packages, 'bin')]), servicePath()].join(delimiter)
     const environment = join(load.folder, PYTHON_PACKAGES)
     const python = findCommand('python3', load.folder, path) ?? nodePython()
     const own = pythonDirectory()
@@ -148,10 +152,14 @@ export class PythonDriver implements Driver {
 }
 
 /** Starts a Python process through `spawn`, and connects it to a `ChildRuntime` in this process. @returns also the channel to that runtime */
-export async function linkPython(
+async function linkPython(
   { clock, random }: Pick<PythonDriverNeeds, 'clock' | 'random'>,
   { spec, id }: RunSpec,
-  { packages, handlers }: { packages: string | undefined; handlers: ChildHandlers },
+  {
+    packages,
+    handlers,
+    onStuck,
+  }: { packages: string | undefined; handlers: ChildHandlers; onStuck?: RunEvents['stuck'] },
   spawn: (takeLink: (bytes: Buffer) => void) => Promise<SpawnedProcess>,
 ): Promise<Pick<LaunchedChild, 'channel' | 'web'> & { child: SpawnedProcess }> {
   const label = `service ${id}`
@@ -172,7 +180,10 @@ export async function linkPython(
   // This listener comes first, so that calls in flight fail because of the exit, and not as if their methods had thrown.
   toPython.closed.addEventListener('abort', () => toNode.close(gone), { once: true })
 
-  const service = new PythonService({ clock, channel: toPython }, { hasNetwork: spec.permissions.net, packages })
+  const service = new PythonService(
+    { clock, channel: toPython, onStuck },
+    { hasNetwork: spec.permissions.net, packages },
+  )
   void new ChildRuntime({
     clock,
     random,

@@ -51,6 +51,9 @@ function adviceFor(
   hasNetwork: boolean,
 ): string | undefined {
   if (name === 'ModuleNotFoundError') return 'If it is a package, add it to requirements.txt'
+  if (name === 'RuntimeError' && /different (event )?loop|^Event loop is closed/.test(message)) {
+    return 'The object belongs to another event loop. In a plain def, use run_async from layers.service instead of asyncio.run'
+  }
   if (errno === 'EROFS') return 'Write to self.data_directory instead'
   if (errno === 'ENOENT' && /: '[^/']+(\/[^']*)?'$/.test(message)) {
     return "A relative path starts at self.data_directory. The service's own files are in Path(__file__).parent"

@@ -100,6 +100,7 @@ export const SERVICE_MESSAGE = z.discriminatedUnion('type', [
     error: z.unknown().optional(),
   }),
   z.object({ type: z.literal('health'), health: z.string(), reason: z.string().nullish() }),
+  z.object({ type: z.literal('stuck'), reason: z.string().nullable(), needsReplacing: z.boolean() }),
   z.object({ type: z.literal('forget-results') }),
   TASK_MESSAGE,
 ])

@@ -37,6 +37,8 @@ const SUBSCRIPTIONS_MAX = 1_024
 export interface PythonServiceNeeds {
   clock: Clock
   channel: Pick<ChildChannel, 'sendControl' | 'closed'>
+  /** Called when so many threads are stuck that only a new process can serve calls again. */
+  onStuck?: ((reason: string) => void) | undefined
 }
 
 export interface PythonServiceOptions {
@@ -50,16 +52,21 @@ export class PythonService {
   readonly #clock: Clock
   readonly #options: PythonServiceOptions
   readonly #link: PythonLink
+  readonly #onStuck: PythonServiceNeeds['onStuck']
   readonly #subscriptions = new Map<number, () => void>()
   readonly #attempts = new Map<number, PythonAttempt>()
   #attemptCount = 0
+  /** What the service itself has last reported. Stuck threads override it. */
+  #health: { health: string; reason?: string | null | undefined } = { health: 'healthy' }
+  #stuck: { reason: string | null; needsReplacing: boolean } = { reason: null, needsReplacing: false }
   #log: Logger | undefined
   #runtime: ServiceRuntime | undefined
   #usage = USAGE.parse({})
   /** Resolves at the next sign of life. */
   #pulse: PromiseWithResolvers<void> | undefined
 
-  constructor({ clock, channel }: PythonServiceNeeds, options: PythonServiceOptions) {
+  constructor({ clock, channel, onStuck }: PythonServiceNeeds, options: PythonServiceOptions) {
+    this.#onStuck = onStuck
     this.#clock = clock
     this.#options = options
     this.#link = new PythonLink({
@@ -220,10 +227,20 @@ export class PythonService {
         this.#subscriptions.get(message.subscription)?.()
         return void this.#subscriptions.delete(message.subscription)
       case 'health':
-        return void runtime.reportHealth(message.health as 'failing', message.reason ?? undefined)
+        this.#health = message
+        return void this.#reportHealth(runtime)
+      case 'stuck':
+        if (message.needsReplacing && !this.#stuck.needsReplacing) this.#onStuck?.(message.reason ?? '')
+        this.#stuck = message
+        return void this.#reportHealth(runtime)
       case 'forget-results':
         return void runtime.forgetResults()
     }
+  }
+
+  #reportHealth(runtime: ServiceRuntime): void {
+    const { health, reason } = this.#stuck.reason === null ? this.#health : { ...this.#stuck, health: 'failing' }
+    runtime.reportHealth(health as 'failing', reason ?? undefined)
   }
 
   #subscribe({ events }: ServiceRuntime, request: Extract<ServiceMessage, { type: 'subscribe' }>): void {

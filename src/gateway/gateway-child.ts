@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { LISTEN_BACKLOG } from '../base/net/listen-backlog.ts'
 import { messageOf, TransportError } from '../base/errors.ts'
 import { type GatewayInterfaces, staysOnLoopback } from '../base/net/gateway-interfaces.ts'
 import { type ChildExit, startChild } from '../platform/os/index.ts'
@@ -113,7 +114,7 @@ function descriptorOf(server: Server): number {
 
 async function openPort(port: number, host: string | undefined): Promise<Server> {
   // Without a host, it listens on both IPv4 and IPv6 if the machine has IPv6.
-  const server = createServer({ pauseOnConnect: true }).listen(port, host)
+  const server = createServer({ pauseOnConnect: true }).listen(port, host, LISTEN_BACKLOG)
   try {
     await once(server, 'listening')
     return server

@@ -11,7 +11,7 @@ import { type CallRequest, Cancellation } from '../../rpc/index.ts'
 import type { ServiceManager } from '../../runtime/index.ts'
 import { isSampledBy, parentSpanIdOf, traceIdOf } from '../server/trace.ts'
 import { readProgramCall } from './program-request.ts'
-import { writeFailure, writeResult } from './program-response.ts'
+import { tooManyConnections, writeFailure, writeResult } from './program-response.ts'
 import { TIMEOUT_HEADER, timeoutMsOf } from './rpc-route.ts'
 
 const SECRET_CHARACTERS = 32
@@ -47,6 +47,7 @@ interface Connection {
 
 /** Answers `POST {url:SERVICE}/METHOD` by calling the method as the program that has this address. See docs/adr/0096-calls-from-programs.md. */
 export class ProgramCalls implements MethodServer {
+  readonly refusal = tooManyConnections()
   readonly #needs: ProgramCallsNeeds
   readonly #options: ProgramCallsOptions
   readonly #connections = new Map<Socket, Connection>()

@@ -1,7 +1,8 @@
 import { type ServerResponse, STATUS_CODES } from 'node:http'
 import { pipeline } from 'node:stream/promises'
-import { ERROR_CODES } from '../../base/errors.ts'
+import { ERROR_CODES, RpcError } from '../../base/errors.ts'
 import { isStream, textOf } from '../../rpc/index.ts'
+import { USE_CONNECTIONS_MAX } from '../../runtime/index.ts'
 import { itemText, type TaskInfo } from '../../service/index.ts'
 import { problemHeaders, problemOf, type ProblemPlace, type ProblemResponse } from '../server/problem.ts'
 import type { ProgramCall } from './program-request.ts'
@@ -36,6 +37,18 @@ export async function writeResult(
 export function writeFailure(response: ServerResponse, error: unknown, place: ProblemPlace): void {
   const problem = programProblemOf(error, place)
   send(response, problem.status, problemHeaders(problem), JSON.stringify(problem))
+}
+
+/** Returns the text of a whole response. It is sent without reading the request, so it belongs to no trace. */
+export function tooManyConnections(): string {
+  const message = `The call was not made: ${USE_CONNECTIONS_MAX} connections to this address are already open. Try again later, and limit the size of your HTTP client's connection pool`
+  const error = new RpcError('P2P_RPC_OVERLOADED', message, { retry_after_s: 1 })
+  const problem = problemOf(error, { path: '/', traceId: '0'.repeat(32) })
+
+  const body = JSON.stringify(problem)
+  const headers = { ...problemHeaders(problem), 'content-length': Buffer.byteLength(body), connection: 'close' }
+  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
+  return `HTTP/1.1 ${problem.status} ${problem.title}\r\n${lines.join('')}\r\n${body}`
 }
 
 async function* linesOf(items: AsyncIterable<unknown>, method: string, place: ProblemPlace): AsyncGenerator<string> {

@@ -3,6 +3,7 @@ import { createSecureServer, type Http2SecureServer, type ServerHttp2Session } f
 import { Server as NetServer, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { Server as TlsServer } from 'node:tls'
+import { LISTEN_BACKLOG } from '../../base/net/listen-backlog.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { TlsMaterial } from '../../base/secrets/credentials.ts'
 import type { Logger } from '../../base/logging/log.ts'
@@ -169,8 +170,8 @@ export class GatewayServers {
 
   /** @param fds descriptors of the listening sockets that the node has bound */
   listen({ http, https }: { http: number; https: number }): void {
-    this.#http.listen({ fd: http })
-    this.#https.listen({ fd: https })
+    this.#http.listen({ fd: http }, LISTEN_BACKLOG)
+    this.#https.listen({ fd: https }, LISTEN_BACKLOG)
   }
 
   /** Like {@link listen}, for a second address. A server has only one listening socket of its own. */
@@ -253,7 +254,7 @@ function acceptFor(server: NetServer, fd: number): NetServer {
   const options = { noDelay: true, allowHalfOpen: !(server instanceof TlsServer) }
   const acceptor = new NetServer(options, (socket) => server.emit('connection', socket))
   acceptor.maxConnections = CONNECTIONS_MAX
-  return acceptor.listen({ fd })
+  return acceptor.listen({ fd }, LISTEN_BACKLOG)
 }
 
 /** Only WebSocket and tunnel upgrades are supported. Any other upgrade, such as h2c, is ignored and the request is handled normally. */

@@ -1,15 +1,15 @@
 import { createServer, type Socket } from 'node:net'
 import {
   createTlsAcceptor,
+  limitConnections,
   listenOnFirstFree,
   reset,
   type ShimListeners,
   type TlsAcceptor,
   type TlsIdentity,
+  USE_CONNECTIONS_MAX,
   type WaitingConnection,
 } from '../../runtime/index.ts'
-
-const CONNECTIONS_MAX = 4_096
 
 /** A connection from an app. It has `join` only if it waits in the shim. */
 export type UseClient = Omit<WaitingConnection, 'join'> & { join?: (port: number) => Promise<void> }
@@ -17,6 +17,8 @@ export type UseClient = Omit<WaitingConnection, 'join'> & { join?: (port: number
 export interface ClientPortNeeds {
   /** If set, the shim listens, and carries the connections to instances on this node. */
   shim?: ShimListeners | undefined
+  /** The response to connections beyond the limit. */
+  refusal?: string | undefined
   onClient: (client: UseClient) => void
   onProblem: (reason: string) => void
 }
@@ -32,28 +34,27 @@ export class ClientPort {
   constructor(needs: ClientPortNeeds, key: string) {
     this.#needs = needs
     this.#key = key
-    this.#server.maxConnections = CONNECTIONS_MAX
-    this.#server.on('drop', () => needs.onProblem(`more than ${CONNECTIONS_MAX} connections are open`))
   }
 
   /** Listens on the first of the ports that is free, or else on any port. Call it once. @throws a system error */
   async listen(host: string, ports: readonly number[], tls?: TlsIdentity): Promise<number> {
-    const { shim, onClient, onProblem } = this.#needs
+    const { shim, refusal, onClient, onProblem } = this.#needs
+    const onFull = (): void => onProblem(`more than ${USE_CONNECTIONS_MAX} connections are open`)
     if (shim) {
-      return shim.listen(this.#key, { host, ports, tls }, (client) => {
-        const take = async (): Promise<Socket> => this.#track(await client.take())
+      const onConnection = (client: WaitingConnection): void =>
         onClient({
           ...client,
-          take,
+          take: async () => this.#track(await client.take()),
           get isClosed() {
             return client.isClosed
           },
         })
-      })
+      return shim.listen(this.#key, { host, ports, tls, refusal }, { onConnection, onFull })
     }
 
     const acceptTls = tls && createTlsAcceptor(tls)
-    this.#server.on('connection', (socket) => this.#accept(this.#track(socket), acceptTls))
+    const onConnection = (socket: Socket): void => this.#accept(this.#track(socket), acceptTls)
+    limitConnections(this.#server, { refusal, onConnection, onFull })
     const port = await listenOnFirstFree(this.#server, host, ports)
     this.#server.on('error', (error) => onProblem(error.message))
     return port

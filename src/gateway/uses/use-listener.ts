@@ -28,6 +28,8 @@ export interface UseListenerNeeds {
   log: Logger
   /** If set, the shim listens, and carries the connections to instances on this node. */
   shim?: ShimListeners | undefined
+  /** The response to connections beyond the limit, if their protocol is known. */
+  refusal?: string | undefined
   /**
    * @param join connects the client to a local port; the result is then `joined`
    * @throws {Error} with the reason
@@ -108,6 +110,8 @@ export class UseListener {
     while (!client.isClosed) {
       const connection = await this.#needs.connect('POST', client.join).catch(() => this.#checkLater())
       if (connection) {
+        // In a burst, it may still have to wait for its turn to be passed on.
+        limit.cancel()
         this.#setProblem(undefined)
         if (connection !== 'joined') await this.#carry(client, connection)
         break
@@ -128,6 +132,7 @@ export class UseListener {
       (await this.accepts(client)) ? this.forward(client) : client.refuse()
     const needs = {
       shim: this.#needs.shim,
+      refusal: this.#needs.refusal,
       onClient: (client: UseClient) => void onClient(client),
       onProblem: (reason: string) => this.#setProblem(reason),
     }

@@ -32,6 +32,8 @@ const LOOPBACK = '127.0.0.1'
 export interface MethodServer {
   /** Set once the node process is about to restart. */
   readonly isDraining: boolean
+  /** The whole HTTP response for a connection beyond the limit. */
+  readonly refusal: string
   /** Other users of the machine can connect too, so each request must contain this. */
   secretOf(program: string, service: string): string
   serve(socket: Socket, program: string, service: string): void
@@ -243,7 +245,8 @@ export class UseTunnels implements UseListeners, Component {
       if (methods.isDraining) throw new Error('the node is restarting')
       return (socket) => methods.serve(socket, service, parseUse(target).service)
     }
-    return new UseListener({ clock, log, shim, connect, isPaused: () => false, onChange() {} }, service, target)
+    const needs = { clock, log, shim, refusal: methods.refusal, connect, isPaused: () => false, onChange() {} }
+    return new UseListener(needs, service, target)
   }
 
   /** The primary is always on another node, so the shim would only add a hop. */

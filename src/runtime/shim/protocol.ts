@@ -10,7 +10,7 @@ import type { StopRule } from '../processes/process-group.ts'
  */
 
 /** Raise it with every addition, so that a node can tell what its shim supports. */
-export const SHIM_VERSION = 2
+export const SHIM_VERSION = 3
 /** The first version whose listeners accept TLS. */
 export const SHIM_VERSION_WITH_TLS = 2
 /** Tells the node process where its shim is, as `PID:SOCKET:TOKEN`. */
@@ -71,10 +71,16 @@ export interface ShimRequests {
   bind(params: { ports: readonly number[] }): void
   /**
    * Accepts connections at the first free port, unless a listener with this key exists. With `tls`, a connection is announced only after its
-   * first bytes, and is decrypted if those ask for TLS.
+   * first bytes, and is decrypted if those ask for TLS. `refusal` is the response to connections beyond the limit.
    * @returns the port
    */
-  listen(params: { key: string; host: string; ports: readonly number[]; tls?: TlsIdentity | undefined }): number
+  listen(params: {
+    key: string
+    host: string
+    ports: readonly number[]
+    tls?: TlsIdentity | undefined
+    refusal?: string | undefined
+  }): number
   unlisten(params: { key: string }): void
   /** Joins a waiting connection to a local port, to which `prefix` is written first. */
   join(params: { connection: number; port: number; prefix?: string | undefined }): void
@@ -107,6 +113,8 @@ export type ShimEvent =
   | { type: 'exit'; run: string; exit: ChildExit }
   | { type: 'message'; run: string; message: unknown }
   | { type: 'connection'; key: string; connection: number; from: string | undefined }
+  /** A listener has begun to refuse connections, because it has too many. */
+  | { type: 'full'; key: string }
   /** A waiting connection has been closed. */
   | { type: 'closed'; connection: number }
 

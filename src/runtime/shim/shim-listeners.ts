@@ -1,11 +1,14 @@
 import { randomBytes } from 'node:crypto'
 import { createServer, type Socket } from 'node:net'
+import { Semaphore } from '../../base/async/semaphore.ts'
 import { listenOnFirstFree } from '../processes/listen-on-first-free.ts'
 import { type ParamsOf, SHIM_VERSION_WITH_TLS, type ShimEvent } from './protocol.ts'
 import type { ShimClient } from './shim-client.ts'
 
 const TICKET_BYTES = 16
 const TICKET_MS_MAX = 30_000
+/** All listeners pass their connections through one port, whose backlog may be this short. The others wait in the shim. */
+const HANDOVERS_MAX = 128
 
 /** A connection that waits in the shim. */
 export interface WaitingConnection {
@@ -18,13 +21,19 @@ export interface WaitingConnection {
   take(): Promise<Socket>
 }
 
+interface ListenerHandlers {
+  onConnection: (connection: WaitingConnection) => void
+  onFull: () => void
+}
+
 /** Listens through the shim, which keeps the ports open while the node process restarts. */
 export class ShimListeners {
   readonly #shim: ShimClient
-  readonly #handlers = new Map<string, (connection: WaitingConnection) => void>()
+  readonly #handlers = new Map<string, ListenerHandlers>()
   readonly #waiting = new Map<number, { isClosed: boolean }>()
   /** Receive the connections that the shim has been told to carry here, by the ticket that each begins with. */
   readonly #takers = new Map<string, (socket: Socket) => void>()
+  readonly #handovers = new Semaphore(HANDOVERS_MAX)
   #ownPort: Promise<number> | undefined
 
   constructor(shim: ShimClient) {
@@ -37,12 +46,8 @@ export class ShimListeners {
   }
 
   /** @returns the port of an earlier listener with this key, or else the first free one */
-  listen(
-    key: string,
-    address: Omit<ParamsOf<'listen'>, 'key'>,
-    onConnection: (connection: WaitingConnection) => void,
-  ): Promise<number> {
-    this.#handlers.set(key, onConnection)
+  listen(key: string, address: Omit<ParamsOf<'listen'>, 'key'>, handlers: ListenerHandlers): Promise<number> {
+    this.#handlers.set(key, handlers)
     return this.#shim.request('listen', { key, ...address })
   }
 
@@ -59,16 +64,18 @@ export class ShimListeners {
 
   #receive(event: ShimEvent): void {
     if (event.type === 'closed') this.#end(event.connection)
+    if (event.type === 'full') this.#handlers.get(event.key)?.onFull()
     if (event.type !== 'connection' || this.#waiting.has(event.connection)) return
     const { key, connection, from } = event
-    const handler = this.#handlers.get(key)
+    const handler = this.#handlers.get(key)?.onConnection
     if (!handler) return
     const join = async (port: number, prefix?: string): Promise<void> => {
       await this.#shim.request('join', { connection, port, prefix })
       this.#end(connection)
     }
     const refuse = (): void => this.#shim.send('refuse', { connection })
-    const waiting = { from, isClosed: false, refuse, join, take: () => this.#take(join) }
+    const take = (): Promise<Socket> => this.#handovers.run(() => this.#take(join))
+    const waiting = { from, isClosed: false, refuse, join, take }
     this.#waiting.set(connection, waiting)
     handler(waiting)
   }

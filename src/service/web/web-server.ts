@@ -2,6 +2,7 @@ import { type IncomingMessage, Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { createRequest, sendResponse } from '@remix-run/node-fetch-server'
+import { LISTEN_BACKLOG } from '../../base/net/listen-backlog.ts'
 import { USER_ROLES, type UserRole } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
 import { parseTraceparent } from '../../base/logging/traceparent.ts'
@@ -66,7 +67,9 @@ export class WebServer {
     const server = this.#server
     return new Promise((resolve, reject) => {
       server.once('error', reject)
-      server.listen(0, '127.0.0.1', () => resolve(`http://127.0.0.1:${(server.address() as AddressInfo).port}`))
+      server.listen(0, '127.0.0.1', LISTEN_BACKLOG, () =>
+        resolve(`http://127.0.0.1:${(server.address() as AddressInfo).port}`),
+      )
     })
   }
 

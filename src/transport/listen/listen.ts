@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import type { Server } from 'node:net'
+import { LISTEN_BACKLOG } from '../../base/net/listen-backlog.ts'
 import { messageOf, TransportError } from '../../base/errors.ts'
 import { formatHostPort } from '../host-port.ts'
 
@@ -10,7 +11,7 @@ import { formatHostPort } from '../host-port.ts'
 export async function listen(server: Server, host: string, port: number): Promise<void> {
   try {
     const listening = once(server, 'listening')
-    server.listen({ host, port })
+    server.listen({ host, port, backlog: LISTEN_BACKLOG })
     await listening
   } catch (cause) {
     throw listenFailure(host, port, cause)

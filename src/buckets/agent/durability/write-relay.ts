@@ -3,6 +3,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { unescape } from 'node:querystring'
 import { Transform } from 'node:stream'
 import { callbackify } from 'node:util'
+import { LISTEN_BACKLOG } from '../../../base/net/listen-backlog.ts'
 import { connectLocally, ignoreWriteErrors } from '../../../platform/os/index.ts'
 import { reset } from '../../../runtime/index.ts'
 import { type RequestHead, RequestReader } from './request-reader.ts'
@@ -48,7 +49,7 @@ export class WriteRelay {
   async start(): Promise<void> {
     if (this.#port !== undefined) return
 
-    await once(this.#server.listen(0, '127.0.0.1'), 'listening')
+    await once(this.#server.listen(0, '127.0.0.1', LISTEN_BACKLOG), 'listening')
     this.#server.on('error', (error) => this.#needs.onFailure(error))
     this.#port = (this.#server.address() as AddressInfo).port
   }

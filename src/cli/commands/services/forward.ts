@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Command } from '@commander-js/extra-typings'
+import { LISTEN_BACKLOG } from '../../../base/net/listen-backlog.ts'
 import { connectForward, PORT_FORWARD_PROTOCOL, forwardConnection } from '../../../api/index.ts'
 import { messageOf, P2PError, usageError } from '../../../base/errors.ts'
 import { systemCode } from '../../../base/system/system-errors.ts'
@@ -76,7 +77,7 @@ async function forward(cli: CliContext, target: string, flags: FlagsOf<typeof fo
   })
   try {
     await tunnels.connect()
-    await once(server.listen(flags.port ?? 0, LOOPBACK), 'listening').catch((error: unknown) => {
+    await once(server.listen(flags.port ?? 0, LOOPBACK, LISTEN_BACKLOG), 'listening').catch((error: unknown) => {
       throw usageError(`Cannot listen on port ${flags.port} (${systemCode(error)}). Choose another with --port`)
     })
     cli.output.write(`${LOOPBACK}:${(server.address() as AddressInfo).port}\n`)

@@ -1,6 +1,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { connectLocally } from '../../../platform/os/index.ts'
 import { createTlsAcceptor, type TlsAcceptor } from '../../processes/accept-tls.ts'
+import { limitConnections } from '../../processes/limit-connections.ts'
 import { listenOnFirstFree } from '../../processes/listen-on-first-free.ts'
 import { reset, spliceTcp } from '../../processes/splice-tcp.ts'
 import type { ParamsOf, ShimEvent } from '../protocol.ts'
@@ -8,7 +9,6 @@ import { RelayedSocket } from './relayed-socket.ts'
 
 /** A connection waits this long for a node to claim its listener. A node that has done so decides when to refuse it. */
 const WAIT_MS_MAX = 90_000
-const CONNECTIONS_MAX = 4_096
 
 interface Waiting {
   key: string
@@ -32,16 +32,18 @@ export class HeldListeners {
     this.#send = send
   }
 
-  listen({ key, host, ports, tls }: ParamsOf<'listen'>): Promise<number> {
+  listen({ key, host, ports, tls, refusal }: ParamsOf<'listen'>): Promise<number> {
     this.#claimed.add(key)
     for (const [connection, waiting] of this.#waiting) if (waiting.key === key) this.#announce(connection, waiting)
     const known = this.#servers.get(key)
     if (known) return known.port
     const acceptTls = tls && createTlsAcceptor(tls)
-    const server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) =>
-      this.#accept(key, socket, acceptTls),
-    )
-    server.maxConnections = CONNECTIONS_MAX
+    const server = createServer({ noDelay: true, pauseOnConnect: true })
+    limitConnections(server, {
+      refusal,
+      onConnection: (socket) => this.#accept(key, socket, acceptTls),
+      onFull: () => this.#send({ type: 'full', key }),
+    })
     server.on('error', () => {})
     const port = listenOnFirstFree(server, host, ports)
     this.#servers.set(key, { server, port })

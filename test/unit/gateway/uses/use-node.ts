@@ -44,7 +44,7 @@ export async function startUseNode(authority: TestAuthority, nodeId: string, opt
     random: systemRandom,
     membership,
     services: options.services ?? (() => listed),
-    methods: { isDraining: false, secretOf: () => '', serve: (socket) => socket.destroy() },
+    methods: { isDraining: false, refusal: '', secretOf: () => '', serve: (socket) => socket.destroy() },
     certificateOf: async (address) => createLocalCertificate(address, { dnsNames: [], ipAddresses: [address] }),
     stateDirectory: '/nonexistent',
     installation: nodeId,

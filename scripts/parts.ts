@@ -115,6 +115,9 @@ export const S3_CLIENTS = join(PARTS_DIRECTORY, 's3-clients')
 /** ruff and mypy, and the packages that tests and benchmarks of Python services use. They are for /usr/bin/python3. */
 export const PYTHON_TOOLS = join(PARTS_DIRECTORY, 'python-tools')
 
+/** pandas and NumPy, for /usr/bin/python3. */
+export const PANDAS = join(PARTS_DIRECTORY, 'pandas')
+
 export const TRAEFIK = join(condaFolder('traefik'), 'bin/traefik')
 
 /** Directory of `gitea`. */
@@ -742,6 +745,14 @@ export const PARTS: readonly Part[] = [
     build: fetchS3Clients,
   },
   {
+    name: 'pandas',
+    tier: 'listed',
+    usedBy: 'the values of Python services',
+    isThere: () => existsSync(PANDAS),
+    debianPackages: ['python3-pip'],
+    build: () => fetchPythonPackages(PANDAS, ['pandas']),
+  },
+  {
     name: 'sql clients',
     tier: 'listed',
     usedBy: 'tasks in transactions',
@@ -864,11 +875,15 @@ function fetchNodejsArchives(): void {
 
 /** A new version of a checker has new rules, so those are pinned. */
 function fetchPythonTools(): void {
-  const partial = `${PYTHON_TOOLS}.partial`
   const packages = ['ruff==0.17.8', 'mypy==2.5.0', 'pydantic', 'fastapi', 'uvicorn', 'uvloop', 'httptools']
+  fetchPythonPackages(PYTHON_TOOLS, packages)
+}
+
+function fetchPythonPackages(folder: string, packages: readonly string[]): void {
+  const partial = `${folder}.partial`
   const args = ['-m', 'pip', 'install', '--quiet', '--upgrade', '--target', partial, ...packages]
   const { status } = spawnSync('/usr/bin/python3', args, { stdio: ['ignore', 'ignore', 'inherit'] })
-  if (status === 0) renameSync(partial, PYTHON_TOOLS)
+  if (status === 0) renameSync(partial, folder)
 }
 
 function fetchS3Clients(): void {

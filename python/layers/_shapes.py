@@ -83,8 +83,14 @@ class Shapes:
                 return _choice(list(hint))
             if hasattr(hint, "model_json_schema") or hint.__module__.startswith("pydantic"):
                 return self._pydantic(hint)
-            if dataclasses.is_dataclass(hint) or hasattr(hint, "__required_keys__"):
+            if _is_record(hint):
                 return self._class(hint)
+
+        origin = typing.get_origin(hint)
+        if hasattr(origin, "__value__"):
+            return self._named(hint, lambda: self.of(_substitute(hint.__value__, _arguments_of(hint))))
+        if _is_record(origin):
+            return self._class(hint)
 
         # These are made by NewType and by the statement `type`.
         for name in ("__supertype__", "__value__"):
@@ -201,14 +207,20 @@ class Shapes:
 
         return Shape({"type": "object", "additionalProperties": item.schema}, read)
 
-    def _class(self, cls: Any) -> Shape:
+    def _class(self, hint: Any) -> Shape:
+        cls = typing.get_origin(hint) or hint
+        arguments = _arguments_of(hint)
+
+        def bound(fields: list[Field]) -> list[Field]:
+            return [it._replace(hint=_substitute(it.hint, arguments)) for it in fields]
+
         def build() -> Shape:
             if not dataclasses.is_dataclass(cls):
-                return self.fields(_keys_of(cls), Any)
-            members = self.fields(_fields_of(cls, self._is_result))
+                return self.fields(bound(_keys_of(cls)), Any)
+            members = self.fields(bound(_fields_of(cls, self._is_result)))
             return Shape(members.schema, lambda value: _attempt(lambda it: cls(**it), members.read(value)))  # type: ignore[operator]
 
-        return self._named(cls, build)
+        return self._named(hint, build)
 
     def _named(self, cls: Any, build: Callable[[], Shape]) -> Shape:
         """Builds a type that may contain itself. Only then does it become a definition."""
@@ -218,8 +230,8 @@ class Shapes:
             self._recursive.add(cls)
             return self._references[cls]
 
-        is_taken = any(other.__name__ == cls.__name__ for other in self._references)
-        name = f"{cls.__name__}{len(self._references) if is_taken else ''}"
+        is_taken = any(_name_of(other) == _name_of(cls) for other in self._references)
+        name = f"{_name_of(cls)}{len(self._references) if is_taken else ''}"
         self._references[cls] = Shape({"$ref": f"#/$defs/{name}"}, lambda value: self._classes[cls].read(value))
         shape = build()
         if cls in self._recursive:
@@ -263,6 +275,50 @@ class Shapes:
         return Shape(inline(schema, ()), read)
 
 
+def reader_of(handler: Callable[..., Any]) -> Callable[[Any], Any]:
+    """Returns the function that builds an event's data from the hint of the handler's first parameter."""
+    function = inspect.unwrap(getattr(handler, "__func__", handler))
+    if not inspect.isfunction(function):
+        return _unchanged
+
+    first = next(iter(signature_of(handler).parameters), "")
+    hint = resolve(annotations_of(function).get(first, Any), function.__globals__)
+    shape = Shapes().of(hint)
+    is_class = _is_record(typing.get_origin(hint) or hint) or hasattr(hint, "model_json_schema")
+
+    def read(data: Any) -> Any:
+        try:
+            return shape.read(data)
+        except BadValue as error:
+            # A loose hint, such as `dict` for an event without data, is no reason to lose the event.
+            if not is_class:
+                return data
+            raise ValueError(f"The event does not match the handler's hint: {error.place('data')}: {error}") from None
+
+    return read
+
+
+def _is_record(cls: Any) -> bool:
+    return isinstance(cls, type) and (dataclasses.is_dataclass(cls) or hasattr(cls, "__required_keys__"))
+
+
+def _name_of(hint: Any) -> str:
+    return str((typing.get_origin(hint) or hint).__name__)
+
+
+def _arguments_of(hint: Any) -> dict[Any, Any]:
+    """Returns `{T: Order}` for `Many[Order]`."""
+    return dict(zip(getattr(typing.get_origin(hint), "__parameters__", ()), typing.get_args(hint)))
+
+
+def _substitute(hint: Any, arguments: dict[Any, Any]) -> Any:
+    if isinstance(hint, typing.TypeVar):
+        return arguments.get(hint, hint)
+
+    variables = getattr(hint, "__parameters__", ()) if arguments and typing.get_origin(hint) else ()
+    return hint[tuple(arguments.get(it, it) for it in variables)] if variables else hint
+
+
 def _members_of(hint: Any) -> tuple[Any, ...]:
     if typing.get_origin(hint) in UNIONS:
         return typing.get_args(hint)
@@ -272,7 +328,8 @@ def _members_of(hint: Any) -> tuple[Any, ...]:
 def _hints_of(cls: Any) -> dict[str, Any]:
     hints = {}
     for base in reversed(cls.__mro__):
-        namespace = {**vars(sys.modules.get(base.__module__, types)), base.__name__: base}
+        variables = {it.__name__: it for it in getattr(base, "__type_params__", ())}
+        namespace = {**vars(sys.modules.get(base.__module__, types)), **variables, base.__name__: base}
         hints.update({name: resolve(hint, namespace) for name, hint in annotations_of(base).items()})
     return hints
 

@@ -1,7 +1,7 @@
 import { codeOf } from '../base/errors.ts'
 import type { Reply, RpcConnectionNeeds, ServedCall } from './call-types.ts'
 import { DeadlineTimer } from './deadline-timer.ts'
-import { errorText, lostInJson } from './jsonrpc/index.ts'
+import { errorText } from './jsonrpc/index.ts'
 import { isStream, RawJson, textOf } from './raw-json.ts'
 import type { CallHeader, ReceivedHeader } from './call-header.ts'
 import { CallTable } from './call-table.ts'
@@ -11,9 +11,6 @@ import { streamMessage } from './rpc-message.ts'
 import type { MessageWriter } from './message-writer.ts'
 import { OutgoingStream, type StreamSink } from './outgoing-stream.ts'
 import { notSent, sendOrClose } from './send-or-close.ts'
-
-/** Results are checked for data that would be lost when serialised as JSON. This is the minimum interval between such checks for one method. */
-const LOSS_CHECK_INTERVAL_MS = 60_000
 
 /** Receives the outcome of a call. */
 interface Responder {
@@ -60,8 +57,6 @@ export class IncomingCalls implements Responder {
   #streams = 0
   /** Flow control cost, in bytes, of the items that have been sent but not yet acknowledged. */
   #unconfirmed = 0
-  /** For each method, the time at which its result was last checked for data that would be lost in JSON. */
-  readonly #lossCheckedMs = new Map<string, number>()
 
   constructor(needs: RpcConnectionNeeds, writer: MessageWriter) {
     this.#needs = needs
@@ -135,7 +130,7 @@ export class IncomingCalls implements Responder {
     const { id, method, traceId } = serving
     let result: RawJson
     try {
-      result = value instanceof RawJson ? value : new RawJson(this.#textOf(method, value))
+      result = value instanceof RawJson ? value : new RawJson(textOf(method, value))
     } catch (error) {
       this.failed(serving, error)
       return
@@ -149,27 +144,6 @@ export class IncomingCalls implements Responder {
       const isLinkBusy = codeOf(error) === 'P2P_TRANSPORT_OVERLOADED' && channel.lanes?.isEmpty() === false
       if (isLinkBusy || notSent(channel, error).code === 'P2P_TRANSPORT_TOO_LARGE') this.#sendError(id, error, traceId)
     }
-  }
-
-  #textOf(method: string, value: unknown): string {
-    const text = textOf(method, value)
-    if (text.includes('{}') || text.includes('{"0":')) this.#warnOfLoss(method, value)
-    return text
-  }
-
-  #warnOfLoss(method: string, value: unknown): void {
-    const nowMs = this.#needs.clock.nowMs()
-    if (nowMs - (this.#lossCheckedMs.get(method) ?? -Infinity) < LOSS_CHECK_INTERVAL_MS) return
-    this.#lossCheckedMs.set(method, nowMs)
-    const lost = lostInJson(value)
-    if (!lost) return
-    const message = 'Result contains a value that JSON cannot represent; callers will not receive that value intact'
-    this.#needs.log.warning(message, {
-      method,
-      part: lost.path || 'the result itself',
-      is: lost.kind,
-      remedy: lost.remedy,
-    })
   }
 
   /** Never rejects. */

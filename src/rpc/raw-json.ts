@@ -1,5 +1,6 @@
 import { messageOf, RpcError } from '../base/errors.ts'
-import { forbiddenKeyIn, isTooDeep, jsonText, RPC_LIMITS } from './jsonrpc/index.ts'
+import { jsonText } from './jsonrpc/index.ts'
+import { PARAMS, sendable } from './sendable.ts'
 
 /** For strings up to this length, the UTF-8 size is estimated at three bytes per character instead of being measured. */
 const COUNTED_LENGTH = 4_096
@@ -54,15 +55,9 @@ function maxBytesOf(text: string): number {
  */
 export function readParams(method: string, params: unknown): unknown {
   if (!(params instanceof RawJson)) return params
-  const { text } = params
-  if (isTooDeep(text, RPC_LIMITS.depthMax)) {
-    throw invalid(method, `the parameters nest deeper than ${RPC_LIMITS.depthMax} levels`)
-  }
   const value = parsed(method, params)
   if (typeof value !== 'object' || value === null) throw invalid(method, 'parameters must be an object or an array')
-  const key = forbiddenKeyIn(text, value)
-  if (key !== undefined) throw invalid(method, `the key "${key}" is not allowed anywhere in parameters`)
-  return value
+  return sendable(value, PARAMS, (problem) => invalid(method, problem))
 }
 
 /**

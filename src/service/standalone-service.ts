@@ -11,12 +11,25 @@ import { JOIN_TRANSACTION } from './calls/transaction.ts'
 import type { Caller, ServiceDescription, ServiceMetricsSnapshot } from './definition/descriptor.ts'
 import { EventHub } from './events/event-hub.ts'
 import { causeOf, handleFor, type InheritedCause } from './events/event-cause.ts'
+import { eventText } from './events/event-text.ts'
 import type { PublishedEvent } from './events/subscribers.ts'
 import { resolveService } from './calls/scopes/service-scopes.ts'
 import { InlineEvents } from './events/inline-events.ts'
-import { MethodDispatcher } from './calls/dispatch/method-dispatcher.ts'
+import { MethodDispatcher, unsendableResult } from './calls/dispatch/method-dispatcher.ts'
 import { unknownMethod } from './definition/missing-method.ts'
-import { type CallRequest, type CallTarget, isStream, PeerRpc, RawJson, readResult, textOf } from '../rpc/index.ts'
+import {
+  type CallRequest,
+  type CallTarget,
+  isStream,
+  ITEM,
+  PeerRpc,
+  RawJson,
+  readResult,
+  RESULT,
+  sendable,
+  textOf,
+  type ValueRules,
+} from '../rpc/index.ts'
 import type { ServiceDefinition } from './sdk/define-service.ts'
 import type { LifecycleEvents } from './events/lifecycle-events.ts'
 import type { ServiceProxy } from './sdk/service-proxy.ts'
@@ -260,7 +273,7 @@ export class StandaloneService {
     const tasks = [KEEP_CALL, USE_TASK, JOIN_TRANSACTION].includes(method) ? this.#needs.tasks : undefined
     if (tasks || service !== this.name) {
       const call = { service, method: method.slice(slash + 1), params: readResult(method, sent), target, request }
-      return this.#received(method, await (tasks ? tasks.serve(call) : this.#answered(method, call)))
+      return received(method, await (tasks ? tasks.serve(call) : this.#answered(method, call)))
     }
     const found = this.#dispatch.find(service + method.slice(slash))
     if (!found) {
@@ -272,7 +285,7 @@ export class StandaloneService {
     if (request.signal?.aborted) giveUp()
     request.signal?.addEventListener('abort', giveUp, { once: true })
     invocation.whenEnded(() => request.signal?.removeEventListener('abort', giveUp))
-    return this.#received(method, await invocation.result.finally(() => this.#needs.tasks?.applyCommitted()))
+    return received(method, await invocation.result.finally(() => this.#needs.tasks?.applyCommitted()))
   }
 
   /** Gets the response from another service within the call's deadline. */
@@ -294,18 +307,12 @@ export class StandaloneService {
     }
   }
 
-  /** Passes a value through JSON, as if it came from another process. */
-  #received(method: string, value: unknown): unknown {
-    if (isStream(value)) return receivedItems(method, value)
-    return value === undefined ? undefined : readResult(method, new RawJson(textOf(method, value)))
-  }
-
   #ownEvents(name: string): LifecycleEvents {
     const own = new InlineEvents(this.#hub, this.#needs.random, name)
     return {
       publish: (topic, data) => {
         const confirmed = own.publish(topic, data)
-        const heard = this.#needs.onPublished(topic, data === undefined ? null : JSON.parse(JSON.stringify(data)))
+        const heard = this.#needs.onPublished(topic, JSON.parse(eventText(topic, data)))
         return heard.then(() => confirmed)
       },
       subscribe: (...subscription) => own.subscribe(...subscription),
@@ -318,9 +325,18 @@ export class StandaloneService {
   }
 }
 
+/** Returns a result as if it came from another process. A stub is held to the same rules as the service that it stands for. */
+function received(method: string, value: unknown): unknown {
+  return isStream(value) ? receivedItems(method, value) : copyOf(method, value, RESULT)
+}
+
+function copyOf(method: string, value: unknown, rules: ValueRules): unknown {
+  return JSON.parse(JSON.stringify(sendable(value, rules, (problem) => unsendableResult(method, problem))))
+}
+
 async function* receivedItems(method: string, items: AsyncIterable<unknown>): AsyncGenerator {
   for await (const item of items) {
-    yield item instanceof Uint8Array ? item : readResult(method, new RawJson(textOf(method, item)))
+    yield item instanceof Uint8Array ? item : copyOf(method, item, ITEM)
   }
 }
 

@@ -1,5 +1,3 @@
-export { forbiddenKeyIn, isTooDeep } from './json-guard.ts'
-export { lostInJson } from './lost-in-json.ts'
 export { RPC_LIMITS } from './limits.ts'
 export { parseMethodName } from './method-name.ts'
 export { errorText, jsonText, resultText } from './rpc-response.ts'

@@ -28,10 +28,7 @@ export function jsonText(result: unknown, method: string): string {
     // Despite its declared type, JSON.stringify returns undefined for values such as functions.
     return (JSON.stringify(result) as string | undefined) ?? 'null'
   } catch (error) {
-    const why = messageOf(error)
-    // Database row IDs are often BigInts.
-    const remedy = why.includes('BigInt') ? '; return it as a string: String(value)' : ''
-    const message = `${method} returned a value that cannot be serialised as JSON: ${why}${remedy}`
+    const message = `${method} returned a value that cannot be serialised as JSON: ${messageOf(error)}`
     throw new RpcError('P2P_RPC_INVALID_RESULT', message, { method })
   }
 }

@@ -223,7 +223,8 @@ class InlineRun implements InstanceRun {
     const { clock, random, caller, identity } = this.#needs
     const { nodeId, role } = identity
     const principal: Principal = { kind: 'node', nodeId, role, service }
-    return createServiceProxy({ clock, random, caller, callTimeoutMs: this.#options.callTimeoutMs }, principal, runtime)
+    const { callTimeoutMs } = this.#options
+    return createServiceProxy({ clock, random, caller, callTimeoutMs, isInline: true }, principal, runtime)
   }
 
   #reportHealth(): void {

@@ -8,7 +8,7 @@ import { JOIN_TRANSACTION, writeInTransaction } from './transaction.ts'
 import { ATTACH } from '../sdk/symbols.ts'
 import type { CallOptions, LaterOptions, ServiceProxy } from '../sdk/service-proxy.ts'
 import type { ServiceRuntime } from '../sdk/service-runtime.ts'
-import { type CallRequest, type CallTarget, newTraceId } from '../../rpc/index.ts'
+import { type CallRequest, type CallTarget, newTraceId, PARAMS, sendable, TASK_PARAMS } from '../../rpc/index.ts'
 
 /** Built-in method that queues a call as a durable task. */
 export const KEEP_CALL = 'system/keep_call'
@@ -21,6 +21,8 @@ export interface ServiceProxyNeeds {
   caller: Caller
   /** Default timeout for calls. */
   callTimeoutMs: number
+  /** Set if `caller` may hand parameters to a method in this process, without serialising them. */
+  isInline?: true
 }
 
 type Invoke = (
@@ -39,19 +41,32 @@ export function createServiceProxy(
   principal: Principal,
   runtime: () => ServiceRuntime,
 ): ServiceProxy {
+  const send: Invoke = (method, params, options, target) => {
+    const response = needs.caller.call(method, params, requestOf(needs, principal, options), target)
+    return options && 'fallback' in options ? response.catch((error) => fallback(options, error)) : response
+  }
+
   const invoke: Invoke = (method, params, options, target) => {
     if ((options as LaterOptions | undefined)?.transaction !== undefined) {
       const message = `Cannot call ${method} in a transaction: only a task can join one. Use proxy.SERVICE.later.METHOD`
       return Promise.reject(new RpcError('P2P_RPC_INVALID_REQUEST', message))
     }
 
-    const response = needs.caller.call(method, params, requestOf(needs, principal, options), target)
-    return options && 'fallback' in options ? response.catch((error) => fallback(options, error)) : response
+    let sent: unknown
+    try {
+      const errorOf = (problem: string): Error => invalidParams(`Cannot call ${method}`, method, problem)
+      sent = sendable(params, PARAMS, errorOf, needs.isInline) ?? undefined
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    return send(method, sent, options, target)
   }
-  return namedMembers({}, (service) => serviceHandle(invoke, service), runtime) as ServiceProxy
+
+  return namedMembers({}, (service) => serviceHandle(invoke, send, service), runtime) as ServiceProxy
 }
 
-function serviceHandle(invoke: Invoke, service: string): object {
+/** @param send like `invoke`, for parameters that have been checked */
+function serviceHandle(invoke: Invoke, send: Invoke, service: string): object {
   return namedMembers({}, (first) => {
     // In `proxy.svc.x()`, `x` is a method. In `proxy.svc.x.y()`, `x` is a target. Method names and target names therefore never collide.
     const callHere = (params?: object, options?: CallOptions) =>
@@ -60,7 +75,7 @@ function serviceHandle(invoke: Invoke, service: string): object {
       const method = `${service}/${name}`
       if (first !== 'later') return (params?: object, options?: CallOptions) => invoke(method, params, options, first)
       // The local node queues the call as a task and retries it until it succeeds.
-      return (params?: object, options?: LaterOptions) => queueTask(invoke, method, params, options ?? {})
+      return (params?: object, options?: LaterOptions) => queueTask(send, method, params, options ?? {})
     })
   })
 }
@@ -74,13 +89,21 @@ async function queueTask(invoke: Invoke, method: string, params: unknown, option
     throw new RpcError('P2P_RPC_INVALID_REQUEST', `Cannot queue ${method}: "later" has no option ${unknown}. ${known}`)
   }
 
-  const task = { method, params, delay_ms: delayMs, id, key }
+  // It is copied for a transaction, because the caller's code runs again before the task is sent.
+  const errorOf = (problem: string): Error => invalidParams(`Cannot queue ${method}`, method, problem)
+  const checked = sendable(params ?? {}, TASK_PARAMS, errorOf, transaction !== undefined)
+
+  const task = { method, params: checked, delay_ms: delayMs, id, key }
   const send = (name: string, sent: object): Promise<unknown> =>
     invoke(name, sent, { subject, signal } as CallOptions, 'local')
   if (transaction === undefined) return send(KEEP_CALL, task)
 
   const join = (connection: object): Promise<unknown> => send(JOIN_TRANSACTION, { connection, task })
   return { task: await writeInTransaction(transaction, `Cannot queue ${method}`, join) }
+}
+
+function invalidParams(failure: string, method: string, problem: string): RpcError {
+  return new RpcError('P2P_RPC_INVALID_PARAMS', `${failure}: ${problem}`, { method })
 }
 
 /** Returns an object whose properties are created on first access. */

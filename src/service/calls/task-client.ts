@@ -1,4 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
+import { DATA, sendable } from '../../rpc/index.ts'
 import type { CallOptions, ServiceProxy } from '../sdk/service-proxy.ts'
 import type { TaskClient, TaskInfo } from '../sdk/task.ts'
 
@@ -17,9 +18,15 @@ export function createTaskClient(proxy: () => ServiceProxy): TaskClient {
       return result as Result
     },
     signal: async (task, name, data, ...more) =>
-      void (await use({ action: 'signal', task, name, data }, noOptions('signal', more))),
+      void (await use({ action: 'signal', task, name, data: signalData(name, data) }, noOptions('signal', more))),
     cancel: async (task, ...more) => use({ action: 'cancel', task }, noOptions('cancel', more)) as Promise<boolean>,
   }
+}
+
+function signalData(name: string, data: unknown): unknown {
+  const errorOf = (problem: string): Error =>
+    new RpcError('P2P_RPC_INVALID_PARAMS', `Cannot send signal "${name}": ${problem}`)
+  return data === undefined ? undefined : sendable(data, DATA, errorOf)
 }
 
 /** An ignored `transaction` would let the change take effect after a rollback. `Array.map` passes a number. */

@@ -1,3 +1,4 @@
+import { tryOr } from '../../base/try-or.ts'
 import type { Schema } from '../sdk/schema.ts'
 import type { JsonSchema } from './descriptor.ts'
 
@@ -17,11 +18,27 @@ export function describeSchema(
 ): JsonSchema | undefined {
   if (!schema) return undefined
   try {
-    return withoutNotes(converterOf(schema)(schema, side), place, undescribed) as JsonSchema
+    const described = withoutNotes(converterOf(schema)(schema, side), place, undescribed) as JsonSchema
+    return side === 'output' && keepsUndefined(schema) ? nullable(described) : described
   } catch {
     undescribed.push(`${place} (${schema['~standard'].vendor} schema)`)
     return undefined
   }
+}
+
+/**
+ * JSON Schema has no `undefined`, which arrives as null in a result and in an array. An annotation says so, because another type would count as
+ * a breaking change against the schemas that earlier deploys have stored.
+ */
+function nullable(described: JsonSchema): JsonSchema {
+  const acceptsAnything = Object.keys(described).every((key) => key.startsWith('$') && key !== '$ref')
+  return acceptsAnything ? described : { ...described, nullable: true }
+}
+
+function keepsUndefined(schema: Schema): boolean {
+  const result = tryOr(() => schema['~standard'].validate(undefined), undefined)
+  if (result instanceof Promise) result.catch(() => {})
+  return result !== undefined && !(result instanceof Promise) && !result.issues && result.value === undefined
 }
 
 /** Converts a schema to JSON Schema, marking each unrepresentable part with a note. */
@@ -63,7 +80,7 @@ const UNREPRESENTABLE: ReadonlySet<string> = new Set(
 )
 
 interface ZodPart {
-  _zod: { def: { type: string } }
+  _zod: { def: { type: string; element?: Schema } }
 }
 
 /** Options for libraries that implement Standard JSON Schema. The option names come from Zod and Valibot. */
@@ -84,8 +101,22 @@ const STANDARD_OPTIONS = {
   },
 }
 
+/** Marks the array rather than its items, because Zod may share their schema with a property. */
+const OPTIONAL_ITEMS = 'has optional items'
+
+const OUTPUT_OPTIONS: typeof STANDARD_OPTIONS = {
+  ...STANDARD_OPTIONS,
+  override(part) {
+    STANDARD_OPTIONS.override(part)
+
+    const { element } = part.zodSchema._zod.def
+    if (element && keepsUndefined(element)) part.jsonSchema[OPTIONAL_ITEMS] = true
+  },
+}
+
 function standardConverter(schema: Schema, side: Side): unknown {
-  return schema['~standard'].jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions: STANDARD_OPTIONS })
+  const libraryOptions = side === 'output' ? OUTPUT_OPTIONS : STANDARD_OPTIONS
+  return schema['~standard'].jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions })
 }
 
 async function valibotConverter(): Promise<Converter> {
@@ -137,5 +168,7 @@ function withoutNotes(value: unknown, place: string, undescribed: string[]): unk
       )
     } else clone[key] = withoutNotes(part, key === 'items' ? `${place}[]` : place, undescribed)
   }
-  return clone
+
+  const { [OPTIONAL_ITEMS]: hasOptionalItems, ...rest } = clone
+  return hasOptionalItems && rest['items'] ? { ...rest, items: nullable(rest['items'] as JsonSchema) } : rest
 }

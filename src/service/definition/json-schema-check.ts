@@ -89,6 +89,7 @@ class SchemaCheck {
 
     const choices = 'const' in schema ? [schema['const']] : schema['enum']
     if (Array.isArray(choices)) return this.#choice(choices, value)
+    if (value instanceof Uint8Array) return VALID
     if (Array.isArray(value)) return this.#items(schema, value, depth + 1)
     if (isRecord(value)) return this.#members(schema, value, depth + 1)
 
@@ -194,6 +195,8 @@ function shortText(value: unknown): string {
 
 function typeOf(value: unknown): string {
   if (value === null) return 'null'
+  // The schema of a stream describes its bytes as base64.
+  if (value instanceof Uint8Array) return 'string'
   return Array.isArray(value) ? 'array' : typeof value
 }
 

@@ -1,4 +1,5 @@
 import { RpcError } from '../../base/errors.ts'
+import { keyOf, withDates } from './with-dates.ts'
 import type { JsonSchema } from './descriptor.ts'
 import type { Schema, SchemaIssue, SchemaResult } from '../sdk/schema.ts'
 
@@ -27,35 +28,17 @@ export function namedParams(method: string, params: unknown, names: readonly str
   return Object.fromEntries(params.map((value, i) => [names[i] as string, value]))
 }
 
-/** Validates parameters against the method's schema. JSON carries dates as strings, so a string is converted where the schema expects a `Date`. */
-export function checkedParams(schema: Schema, params: unknown): SchemaResult<unknown> | Promise<SchemaResult<unknown>> {
-  const { validate } = schema['~standard']
-  const again = (result: SchemaResult<unknown>): SchemaResult<unknown> | Promise<SchemaResult<unknown>> => {
-    const paths = (result.issues ?? []).filter(wantsDate).map(({ path = [] }) => path.map(keyOf))
-    return paths.length === 0 ? result : validate(paths.reduce(withDate, params))
+/** Validates any value that a service sends or receives. JSON carries dates as strings, so a string is converted where the schema expects a `Date`. */
+export function validated<Output>(
+  schema: Schema<unknown, Output>,
+  value: unknown,
+): SchemaResult<Output> | Promise<SchemaResult<Output>> {
+  const again = (result: SchemaResult<Output>): SchemaResult<Output> | Promise<SchemaResult<Output>> => {
+    const converted = result.issues ? withDates(value, result.issues) : value
+    return Object.is(converted, value) ? result : validated(schema, converted)
   }
-  const result = validate(params)
+  const result = schema['~standard'].validate(value)
   return result instanceof Promise ? result.then(again) : again(result)
-}
-
-/** Zod and Valibot report the expected type in each issue. */
-function wantsDate({ expected }: SchemaIssue & { expected?: unknown }): boolean {
-  return expected === 'date' || expected === 'Date'
-}
-
-function keyOf(part: PropertyKey | { readonly key: PropertyKey }): PropertyKey {
-  return typeof part === 'object' ? part.key : part
-}
-
-const ISO_DATE = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[-+]\d\d:\d\d))?$/
-
-/** Returns a clone of `value` with the string at `path` converted to a date. */
-function withDate(value: unknown, [key, ...path]: readonly PropertyKey[]): unknown {
-  if (key === undefined) return typeof value === 'string' && ISO_DATE.test(value) ? new Date(value) : value
-  if (typeof value !== 'object' || value === null || !Object.hasOwn(value, key)) return value
-  const clone = (Array.isArray(value) ? [...value] : { ...value }) as Record<PropertyKey, unknown>
-  clone[key] = withDate(clone[key], path)
-  return clone
 }
 
 /** @throws {RpcError} P2P_RPC_INVALID_PARAMS with the path of each issue */
@@ -96,6 +79,10 @@ export function readableIssue(issue: SchemaIssue): ReadableIssue {
     else path += path === '' ? String(key) : `.${String(key)}`
   }
   return { path, message: issue.message.replace(LEFT_OUT, 'is missing, $1') }
+}
+
+export function issuesText(issues: readonly SchemaIssue[]): string {
+  return summary(issues.slice(0, ISSUES_MAX).map(readableIssue))
 }
 
 function summary(issues: readonly ReadableIssue[]): string {

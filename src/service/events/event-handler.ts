@@ -1,5 +1,6 @@
 import { RpcError } from '../../base/errors.ts'
-import type { Schema } from '../sdk/schema.ts'
+import { issuesText, validated } from '../definition/schema-check.ts'
+import type { Schema, SchemaIssue } from '../sdk/schema.ts'
 import type { ServiceEvent } from '../sdk/service-events.ts'
 
 /** Handles one event. Errors are only logged. */
@@ -15,15 +16,13 @@ export function checkedHandler<Data>(
       await handler(data as Data, event)
       return
     }
-    const checked = await schema['~standard'].validate(data)
-    if (checked.issues) throw forbidden(event.topic, checked.issues[0]?.message)
+    const checked = await validated(schema, data)
+    if (checked.issues) throw mismatch(event.topic, checked.issues)
     await handler(checked.value, event)
   }
 }
 
-function forbidden(topic: string, issue: string | undefined): RpcError {
-  return new RpcError(
-    'P2P_RPC_INVALID_PARAMS',
-    `Data of event ${topic} does not match the schema: ${issue ?? 'unknown'}`,
-  )
+function mismatch(topic: string, issues: readonly SchemaIssue[]): RpcError {
+  const message = `Data of event ${topic} does not match the schema: ${issuesText(issues)}`
+  return new RpcError('P2P_RPC_INVALID_PARAMS', message)
 }

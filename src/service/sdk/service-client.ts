@@ -1,6 +1,6 @@
 import type { BaseService } from './base-service.ts'
 import type { ServiceDefinition } from './define-service.ts'
-import type { Received, Sent } from './json-types.ts'
+import type { Received, ReceivedItem, Sent } from './json-types.ts'
 import type { InputOf, OutputOf, Schema } from './schema.ts'
 import type { CallOptions, LaterOptions } from './service-proxy.ts'
 
@@ -18,7 +18,9 @@ type ParamsOf<Method> = [SchemaIn<Method, 'params'>] extends [never]
   : Sent<InputOf<SchemaIn<Method, 'params'>>>
 
 type OutcomeOf<Method> = Method extends { stream: true }
-  ? AsyncIterable<[SchemaIn<Method, 'item'>] extends [never] ? unknown : Received<OutputOf<SchemaIn<Method, 'item'>>>>
+  ? AsyncIterable<
+      [SchemaIn<Method, 'item'>] extends [never] ? unknown : ReceivedItem<OutputOf<SchemaIn<Method, 'item'>>>
+    >
   : [SchemaIn<Method, 'result'>] extends [never]
     ? unknown
     : Received<OutputOf<SchemaIn<Method, 'result'>>>
@@ -34,13 +36,13 @@ type ClassMethods<Service> = {
     : never]: Service[Name] extends () => infer Returned
     ? (params?: object, options?: CallOptions) => Promise<Outcome<Returned>>
     : Service[Name] extends (params: infer Params, ...rest: never) => infer Returned
-      ? (...call: Arguments<Params>) => Promise<Outcome<Returned>>
+      ? (...call: Arguments<Sent<Params>>) => Promise<Outcome<Returned>>
       : never
 }
 
 /** For a generator method, the caller receives an async iterable. */
 type Outcome<Returned> =
-  Awaited<Returned> extends AsyncIterable<infer Item> ? AsyncIterable<Received<Item>> : Received<Awaited<Returned>>
+  Awaited<Returned> extends AsyncIterable<infer Item> ? AsyncIterable<ReceivedItem<Item>> : Received<Awaited<Returned>>
 
 type MethodsOf<Source> =
   Source extends ServiceDefinition<infer Methods>

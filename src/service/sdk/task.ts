@@ -1,4 +1,4 @@
-import type { Received } from './json-types.ts'
+import type { ReceivedOrAbsent } from './json-types.ts'
 import type { CallOptions } from './service-proxy.ts'
 
 /** What a task is doing. `dead` means that it has failed too often, and waits for a user to retry or drop it. */
@@ -30,7 +30,7 @@ export interface Task {
   /** 1, plus the number of attempts that have failed. It is 0 if the method was called directly. */
   readonly attempt: number
   /** Runs `work` and saves its value as JSON, unless a value is already saved under this name. */
-  step<Value>(name: string, work: (step: TaskStep) => Value): Promise<Received<Awaited<Value>>>
+  step<Value>(name: string, work: (step: TaskStep) => Value): Promise<ReceivedOrAbsent<Awaited<Value>>>
   /** Pauses the task. It holds no process meanwhile. */
   sleep(name: string, durationMs: number): Promise<void>
   /** Pauses the task until it gets a signal with this name, and returns the signal's data. Returns undefined at the timeout. */

@@ -8,7 +8,7 @@ import { callContext } from '../calls/call-context.ts'
 import { CallerErrorMapper } from '../calls/dispatch/caller-error-mapper.ts'
 import type { LocalMethod, OwnMethod } from '../calls/dispatch/local-method.ts'
 import { Invocation } from '../calls/invocation.ts'
-import { checkedParams, namedParams, parsedParams, parsedResult } from '../definition/schema-check.ts'
+import { namedParams, parsedParams, parsedResult, validated } from '../definition/schema-check.ts'
 import {
   type Attempt,
   type AttemptEnd,
@@ -104,7 +104,7 @@ export class TaskHost implements AttemptHost {
     let params: unknown
     try {
       params = namedParams(method.name, readParams(method.name, new RawJson(text)), method.parameterNames)
-      if (method.params) params = parsedParams(method.name, await checkedParams(method.params, params))
+      if (method.params) params = parsedParams(method.name, await validated(method.params, params))
     } catch (error) {
       throw PERMANENT.has(codeOf(error) as ErrorCode) ? new InvalidParams(error as RpcError) : error
     }
@@ -139,7 +139,7 @@ export class TaskHost implements AttemptHost {
   async #succeeded({ name, result: schema }: LocalMethod, task: string, value: unknown): Promise<AttemptEnd> {
     try {
       const isChecked = schema && !(value instanceof UnstorableValue)
-      const checked = isChecked ? parsedResult(name, await schema['~standard'].validate(value)) : value
+      const checked = isChecked ? parsedResult(name, await validated(schema, value)) : value
       return { type: 'succeeded', result: storedText('The result', checked, VALUE_BYTES_MAX) }
     } catch (error) {
       const resultError = taskErrorOf(error).message

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto'
 import { nextTick } from 'node:process'
 import type { Logger } from '../../base/logging/log.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Received } from '../sdk/json-types.ts'
+import type { ReceivedOrAbsent } from '../sdk/json-types.ts'
 import type { Task, TaskStep } from '../sdk/task.ts'
 import {
   type AttemptEnd,
@@ -86,14 +86,14 @@ export class TaskReplay implements Task {
     written: string,
     work: (step: TaskStep) => Value,
     ...more: unknown[]
-  ): Promise<Received<Awaited<Value>>> {
+  ): Promise<ReceivedOrAbsent<Awaited<Value>>> {
     if (this.#hasEnded) return this.#tooLate()
 
     const { name, saved } = this.#reach('step', written)
     if (typeof work !== 'function') throw this.#misused(misuseError(`Step "${name}" needs a function to run`))
     if (more.length > 0)
       throw this.#misused(misuseError(`Step "${name}" takes no options. Set "retry" and "timeoutMs" on its method`))
-    if (saved) return (await this.#replay(saved)) as Received<Awaited<Value>>
+    if (saved) return (await this.#replay(saved)) as ReceivedOrAbsent<Awaited<Value>>
     if (this.#isHandingOver) return this.#stopAtStep()
 
     const text = await this.#whileBusy(async () => {
@@ -101,7 +101,7 @@ export class TaskReplay implements Task {
       await this.#save(entry)
       return entry.value
     })
-    return this.#hasStoppedAtStep ? never() : (storedValue(text) as Received<Awaited<Value>>)
+    return this.#hasStoppedAtStep ? never() : (storedValue(text) as ReceivedOrAbsent<Awaited<Value>>)
   }
 
   async sleep(name: string, durationMs: number): Promise<void> {

@@ -1,5 +1,5 @@
 import { formatBytes } from '../../base/binary/bytes.ts'
-import { messageOf } from '../../base/errors.ts'
+import { sendable, STORED } from '../../rpc/index.ts'
 import { misuseError } from './task-error.ts'
 
 /** Stands for a value that a handler in another language could not convert to JSON. */
@@ -18,16 +18,12 @@ export class UnstorableValue {
  */
 export function storedText(what: string, value: unknown, bytesMax: number): string | undefined {
   if (value === undefined) return undefined
-  if (value instanceof UnstorableValue) throw misuseError(`${what} cannot be stored as JSON: ${value.reason}`)
 
-  let text: string | undefined
-  try {
-    text = JSON.stringify(value)
-  } catch (error) {
-    const [cause] = messageOf(error).split('\n')
-    throw misuseError(`${what} cannot be stored as JSON (${cause}). Return only the fields that you need`)
-  }
-  if (text === undefined || text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text
+  const errorOf = (problem: string): Error => misuseError(`${what} cannot be stored as JSON: ${problem}`)
+  if (value instanceof UnstorableValue) throw errorOf(value.reason)
+
+  const text = JSON.stringify(sendable(value, STORED, errorOf))
+  if (text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax) return text
 
   const sizes = `${formatBytes(Buffer.byteLength(text))}, and the limit is ${formatBytes(bytesMax)}`
   throw misuseError(`${what} has ${sizes}. Put large data in a database or a bucket, and return its name`)

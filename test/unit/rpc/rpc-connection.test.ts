@@ -5,7 +5,6 @@ import { Cancellation } from '../../../src/rpc/cancellation.ts'
 import type { CallHeader, OutgoingHeader } from '../../../src/rpc/call-header.ts'
 import { CALLS_PER_CONNECTION_MAX } from '../../../src/rpc/connection-limits.ts'
 import { RawJson } from '../../../src/rpc/raw-json.ts'
-import { RecordingLogger } from '../../support/recording-logger.ts'
 import { turn } from '../service/support/node.ts'
 import { CONTEXT, type LinkPair, linkPair as linked, promised, type PromisedCall } from './link-pair.ts'
 
@@ -138,14 +137,6 @@ describe('a call over a link', () => {
     assert.equal(pair.nearChannel.sent.length, 0)
     await assert.rejects(call(pair, 'x/big'), { code: 'P2P_RPC_INVALID_RESULT' })
     assert.equal(((await call(pair, 'x/y')) as RawJson).text, '1')
-  })
-
-  test('logs a warning once a minute if JSON cannot fully represent its result', async () => {
-    const log = new RecordingLogger()
-    const serve = promised(() => answering({ prices: new Map([['tea', 3]]) }))
-    const pair = linked(serve, serve, log)
-    for (let i = 0; i < 2; i++) assert.equal(((await call(pair, 'shop/list')) as RawJson).text, '{"prices":{}}')
-    assert.match(log.text(), /^[^\n]*method[^\n]*shop\/list[^\n]*prices[^\n]*Map[^\n]*Object\.fromEntries[^\n]*$/)
   })
 
   test('fails if its result is too large for the channel', async () => {

@@ -16,6 +16,8 @@ const ANNOTATIONS = new Set([
   'deprecated',
   'readOnly',
   'writeOnly',
+  // It only spells out that `undefined` arrives as null.
+  'nullable',
   // This keyword has been an annotation since draft 2019-09 (validation vocabulary, section 8).
   'contentEncoding',
   'contentMediaType',

@@ -2,6 +2,7 @@ import type { AuditTrail } from '../../../base/logging/audit.ts'
 import { P2PError, RpcError } from '../../../base/errors.ts'
 import { type NodeId, principalLabel } from '../../../base/cluster/identity.ts'
 import type { Logger } from '../../../base/logging/log.ts'
+import { METHOD_FAILED } from '../../../base/logging/log-error.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, delay } from '../../../base/time.ts'
 import { RECORD_MS_MAX } from '../routing/resilience.ts'
@@ -13,11 +14,15 @@ import {
   DeadlineTimer,
   idleTimeoutError,
   isStream,
+  ITEM,
   RawJson,
   readParams,
   readResult,
   type ReceivedCall,
   type Reply,
+  RESULT,
+  sendable,
+  type ValueRules,
 } from '../../../rpc/index.ts'
 import { callContext } from '../call-context.ts'
 import { Invocation } from '../invocation.ts'
@@ -27,7 +32,7 @@ import { isGuarded, MethodGuard } from './method-guard.ts'
 import { isPrivileged, PrivilegedCalls } from './privileged-calls.ts'
 import { PARAMS_BYTES_MAX, peerOf, PeerShares } from './peer-shares.ts'
 import { EVERYONE, RESULT_NAMESPACE, type ResultCache, type ResultOwner, resultKey } from './result-cache.ts'
-import { checkedParams, namedParams, parsedParams, parsedResult } from '../../definition/schema-check.ts'
+import { namedParams, parsedParams, parsedResult, validated } from '../../definition/schema-check.ts'
 import type { Schema } from '../../sdk/schema.ts'
 import { type SpanListener, spanError } from '../call-span.ts'
 import { removedStackOf } from '../thrown-at.ts'
@@ -390,7 +395,7 @@ export class MethodDispatcher {
     const run = (input: unknown): unknown =>
       this.#fromCache(invocation, named, input) ?? this.#invoke(invocation, input)
     if (!method.params) return run(named)
-    const checked = checkedParams(method.params, named)
+    const checked = validated(method.params, named)
     if (checked instanceof Promise) return checked.then((result) => run(parsedParams(method.name, result)))
     return run(parsedParams(method.name, checked))
   }
@@ -462,7 +467,30 @@ export class MethodDispatcher {
       throw wrongOutcome(method, 'returned a stream but is not a streaming method. Set stream: true in its options')
     }
     if (method.descriptor.isStream) throw wrongOutcome(method, 'has stream: true but did not return an async iterable')
-    return checkedValue(method, method.result, value)
+    return this.#checked(invocation, method.result, RESULT, value)
+  }
+
+  /** @returns a result or an item as its caller gets it, or a promise of that */
+  #checked(invocation: Invocation, schema: Schema | undefined, rules: ValueRules, value: unknown): unknown {
+    if (!schema) return this.#sendable(invocation, rules, value)
+
+    const { name } = invocation.method
+    const checked = validated(schema, value)
+    if (!(checked instanceof Promise)) return this.#sendable(invocation, rules, parsedResult(name, checked))
+    return checked.then((result) => this.#sendable(invocation, rules, parsedResult(name, result)))
+  }
+
+  #sendable({ method, traceId }: Invocation, rules: ValueRules, value: unknown): unknown {
+    if (method.isBuiltin || (rules === ITEM && value instanceof Uint8Array)) return value
+
+    // The mistake is the method's, so its own log must show it too.
+    const errorOf = (problem: string): RpcError => {
+      const error = unsendableResult(method.name, method.mask?.text(problem) ?? problem)
+      this.#needs.log.error(METHOD_FAILED, { method: method.name, traceId, error })
+      return error
+    }
+    // A service's own process gets all its calls through its node.
+    return sendable(value, rules, errorOf, !this.#needs.isAccessChecked)
   }
 
   /** Replaces the call's deadline with an idle timeout. */
@@ -474,7 +502,7 @@ export class MethodDispatcher {
       moved: () => {
         invocation.deadlineMs = this.#needs.clock.nowMs() + idleMs
       },
-      checked: (item) => (method.forward ? item : checkedValue(method, method.item, item)),
+      checked: (item) => (method.forward ? item : this.#checked(invocation, method.item, ITEM, item)),
       methodError: (error) => this.#errors.of(error, invocation),
       returned: (isError, failure) => this.#returned(invocation, isError, failure),
     })
@@ -496,12 +524,10 @@ function fullNamesOf({ name, descriptor: { service, formerNames = [] } }: LocalM
   return [name, ...formerNames.map((former) => `${service}/${former}`)]
 }
 
-/** @returns the value, or a promise of it */
-function checkedValue(method: LocalMethod, schema: Schema | undefined, value: unknown): unknown {
-  if (!schema) return value
-  const checked = schema['~standard'].validate(value)
-  if (checked instanceof Promise) return checked.then((result) => parsedResult(method.name, result))
-  return parsedResult(method.name, checked)
+export function unsendableResult(method: string, problem: string): RpcError {
+  return new RpcError('P2P_RPC_INVALID_RESULT', `${method} returned a value that cannot be sent: ${problem}`, {
+    method,
+  })
 }
 
 function wrongOutcome({ name }: LocalMethod, what: string): RpcError {

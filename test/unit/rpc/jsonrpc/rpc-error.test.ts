@@ -60,7 +60,6 @@ test('rejects a result that cannot be serialised, and converts undefined to null
   for (const value of [cycle, 1n, { a: 1n }]) {
     assert.throws(() => jsonText(value, 'a/b'), { code: 'P2P_RPC_INVALID_RESULT' })
   }
-  assert.throws(() => jsonText({ id: 1n }, 'a/b'), { message: /BigInt; return it as a string: String\(value\)$/ })
   assert.equal(resultText('2.0', 1, jsonText(undefined, 'a/b')), '{"jsonrpc":"2.0","result":null,"id":1}')
 })
 

@@ -432,7 +432,7 @@ describe('malformed frames', () => {
       back.recordsFrames = true
       const header = JSON.stringify({ ...good, id: 900 })
       for (const params of [
-        '{"a":[{"constructor":1}]}',
+        '{"a":[{"constructor":{"prototype":1}}]}',
         '{"__proto__":{"x":1}}',
         '{"\\u005f_proto__":1}',
         `${'['.repeat(40)}${']'.repeat(40)}`,

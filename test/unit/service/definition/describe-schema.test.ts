@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import * as v from 'valibot'
 import { z as z3 } from 'zod/v3'
 import { describeSchema, prepareToDescribe } from '../../../../src/service/definition/describe-schema.ts'
-import { checkedParams } from '../../../../src/service/definition/schema-check.ts'
+import { validated } from '../../../../src/service/definition/schema-check.ts'
 import { type Schema, z } from '../../../../src/service/sdk/index.ts'
 
 const SCHEMAS: Readonly<Record<string, Schema>> = {
@@ -51,7 +51,7 @@ for (const [library, schema] of Object.entries(SCHEMAS)) {
     assert.deepEqual(params.properties.size, { type: 'string' })
     assert.equal((params as { additionalProperties?: unknown }).additionalProperties, undefined)
     const given = { at: '2026-03-01T08:30:00Z', size: 'abc', rows: [] }
-    const checked = await checkedParams(schema, given)
+    const checked = await validated(schema, given)
     assert.deepEqual(!checked.issues && checked.value, { at: new Date('2026-03-01T08:30:00Z'), size: 3, rows: [] })
   })
 }

@@ -352,7 +352,7 @@ describe('an event', () => {
     // The publisher gets an error for data that the receiving nodes would reject.
     const deep = Array.from({ length: 40 }).reduce<object>((inner) => ({ inner }), {})
     assert.throws(() => publish('x', deep), { message: /nested more than 31 levels deep/ })
-    assert.throws(() => publish('x', { row: { constructor: 'Smith & Co' } }), { message: /the key "constructor"/ })
+    assert.throws(() => publish('x', { constructor: { prototype: 1 } }), { message: /data\.constructor cannot/ })
     assert.throws(() => publish('x', 'x'.repeat(1_048_577)), { code: 'P2P_RPC_INVALID_PARAMS' })
     assert.throws(() => events('shop', 'n1').subscribe('a b', () => {}), { code: 'P2P_RPC_INVALID_PARAMS' })
     await stop()

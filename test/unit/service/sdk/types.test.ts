@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Received, ReceivedItem, ReceivedOrAbsent, Sent } from '../../../../src/service/sdk/json-types.ts'
 import {
   BaseService,
   defineService,
@@ -129,6 +130,25 @@ async function types(proxy: ServiceProxy): Promise<void> {
   void serviceMethod({ description: '', stream: true, item: z.number() }) satisfies unknown
 }
 
+type Json = string | number | boolean | null | Json[] | { [key: string]: Json }
+type Same<A, B> = [A, B] extends [B, A] ? true : false
+
+/** The compiler checks that each is true. */
+const RECEIVED: [
+  Same<Received<{ name: string } | undefined>, { name: string } | null>,
+  Same<Received<{ list: (Date | undefined)[]; note?: string }>, { list: (string | null)[]; note?: string }>,
+  Same<Received<[Date, undefined, 1]>, [string, null, 1]>,
+  Same<Received<{ link: URL; price: { toJSON(): number } }>, { link: string; price: number }>,
+  Same<Received<{ name: string; greet(): string }>, { name: string }>,
+  Same<Received<Set<string> | Map<string, 1> | Buffer | bigint>, never>,
+  Same<Received<{ any: unknown }>, { any: unknown }>,
+  Same<Received<Json>, Json>,
+  Same<ReceivedItem<Buffer | undefined>, Uint8Array | null>,
+  Same<ReceivedOrAbsent<Date | undefined>, string | undefined>,
+  Same<Sent<{ at: Date; tags: Set<string> }>, { at: Date | string; tags: never }>,
+] = [true, true, true, true, true, true, true, true, true, true, true]
+
 test("types a client's methods and targets, for both definitions and classes", () => {
   assert.equal(typeof types, 'function')
+  assert.ok(RECEIVED.every(Boolean))
 })

@@ -1,6 +1,6 @@
 /*
- * Generates workflows with IDs, keys, steps, sleeps and signals, runs them while things fail, and compares what happens with a model. The model
- * knows only the program: which steps it has, and what it must return.
+ * Generates workflows with IDs, keys, transactions, steps, sleeps and signals, runs them while things fail, and compares what happens with a
+ * model. The model knows only the program: which steps it has, and what it must return.
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '../../../src/base/errors.ts'
@@ -38,6 +38,8 @@ export type Faults = 'none' | 'interruptions' | 'losses' | 'restores'
 /** Far more than a workflow's steps and faults can explain. */
 const BEGINS_MAX = 60
 const CLIENTS = 6
+/** The number of a task whose transaction is rolled back. */
+const ROLLED_BACK = -1
 const TASKS_PER_CLIENT = 8
 
 export async function checkWorkflows(seed: number, faults: Faults, open?: WorldOptions['open']): Promise<void> {
@@ -67,7 +69,9 @@ class WorkflowRun {
         concurrency: 1 + (seed % 8),
         retry: { attempts: 100, delaysMs: [200] },
         handler: ({ number }: { number: number }, call) =>
-          this.#handle(this.#workflows[number] as Workflow, instance, call),
+          number === ROLLED_BACK
+            ? this.#violations.push('a task runs although its transaction was rolled back')
+            : this.#handle(this.#workflows[number] as Workflow, instance, call),
       },
     })
     this.#world = new TaskWorld({ seed, methods, ...(open && { open }) })
@@ -76,6 +80,7 @@ class WorkflowRun {
 
   async play(): Promise<void> {
     const world = this.#world
+    world.moveOutbox(pick(world.random, NODES))
     await world.start()
     world.lossRate = this.#faults === 'none' ? 0 : 0.01
 
@@ -85,6 +90,8 @@ class WorkflowRun {
 
     world.lossRate = 0
     await world.clock.run(60_000)
+    assert.deepEqual(world.outbox.rows, [])
+    world.moveOutbox(undefined)
     await world.clock.run(3 * DAY_MS)
     assert.deepEqual(this.#violations, [])
     for (const workflow of this.#workflows) await this.#checkOutcome(workflow)
@@ -95,7 +102,7 @@ class WorkflowRun {
     await world.stop()
   }
 
-  /** Queues its tasks one after the other. Every other client gives them all the same key. */
+  /** Queues its tasks one after the other. Every other client gives them all the same key, and half of the clients use transactions. */
   async #client(index: number): Promise<void> {
     const { clock, random } = this.#world
     const followUps: Promise<void>[] = []
@@ -103,11 +110,12 @@ class WorkflowRun {
     for (let count = 0; count < TASKS_PER_CLIENT; count++) {
       const number = this.#workflows.length
       const key = index % 2 === 0 ? `key-${index}` : undefined
-      const options = {
+      const options: TaskOptions = {
         id: `id-${number}`,
         tenant: `tenant-${index % 3}`,
         ...(key && { key }),
         delayMs: pick(random, [0, 0, 300]),
+        ...(index >= CLIENTS / 2 && { transaction: 'commit' }),
       }
       const operations = Array.from({ length: randomInt(random, 5) }, () => operationOf(random, key !== undefined))
       const workflow: Workflow = {
@@ -122,6 +130,9 @@ class WorkflowRun {
       }
       this.#workflows.push(workflow)
 
+      // It must hold neither the ID nor the key.
+      if (options.transaction && random.float() < 0.3)
+        await this.#queue({ number: ROLLED_BACK, options: { ...options, transaction: 'rollback' } })
       workflow.task = await this.#queue(workflow)
       followUps.push(this.#followUp(workflow))
       await delay(clock, 600 * random.float())
@@ -129,7 +140,7 @@ class WorkflowRun {
     await Promise.all(followUps)
   }
 
-  #queue({ number, options }: Workflow): Promise<string> {
+  #queue({ number, options }: Pick<Workflow, 'number' | 'options'>): Promise<string> {
     return this.#persistently((nodeId) => this.#world.queue(nodeId, 'run', { number }, options))
   }
 
@@ -168,7 +179,11 @@ class WorkflowRun {
   async #disturb(): Promise<void> {
     const world = this.#world
     const { clock, random } = world
-    const gentle = [(nodeId: string) => world.deploy(nodeId), async (nodeId: string) => world.switchOver(nodeId)]
+    const gentle = [
+      (nodeId: string) => world.deploy(nodeId),
+      async (nodeId: string) => world.switchOver(nodeId),
+      async (nodeId: string) => world.moveOutbox(nodeId),
+    ]
     const harsh = [
       async (nodeId: string) => world.crash(nodeId),
       async (nodeId: string) => {

@@ -16,10 +16,13 @@ import type { TaskStore } from '../../../src/tasks/store/task-store.ts'
 import { memoryTaskDisk } from '../../../src/testing/memory-task-disk.ts'
 import { SimulatedClock } from '../../../src/testing/simulated-clock.ts'
 import { SimulatedRandom } from '../../../src/testing/simulated-random.ts'
+import { MemoryOutbox } from './memory-outbox.ts'
 
 export const NODES = ['a', 'b', 'c']
 export const SERVICE = 'shop-jobs'
 export const DATABASE = 'shop-db'
+/** The app's own database, which is not the one with the queue. */
+const APP_DATABASE = 'shop-app'
 /** How long gossip takes to find that a node is dead. */
 const DETECTION_MS = 4_000
 
@@ -45,6 +48,8 @@ export interface TaskOptions {
   key?: string
   tenant?: string
   delayMs?: number
+  /** Queues it in a transaction that ends like this. */
+  transaction?: 'commit' | 'rollback'
 }
 
 interface Instance extends WorldInstance {
@@ -71,6 +76,9 @@ export class TaskWorld {
   /** The number of commits in the database. */
   commits = 0
   plan: TaskPlan = { taskDatabases: [{ service: DATABASE, nodeId: 'a' }] }
+  readonly outbox = new MemoryOutbox()
+  /** The node with the primary of the app's database. Its outbox is polled, so there is none unless a test asks for it. */
+  #outboxNode: NodeId | undefined
   readonly #options: WorldOptions
   readonly #open: () => Promise<TaskStore>
   readonly #nodes = new Map<NodeId, WorldNode>()
@@ -122,10 +130,26 @@ export class TaskWorld {
   }
 
   /** Rejects if the node loses power before the task is confirmed. */
-  queue(nodeId: NodeId, name: string, params: object, { id, key, tenant, delayMs }: TaskOptions = {}): Promise<string> {
+  queue(nodeId: NodeId, name: string, params: object, options: TaskOptions = {}): Promise<string> {
+    const { id, key, tenant, delayMs = 0, transaction } = options
     const subject = tenant === undefined ? undefined : { tenant }
     const request = { method: `${SERVICE}/${name}`, service: SERVICE, name: id, key, subject, traceId: 'a'.repeat(32) }
-    return this.#whileAlive(nodeId, (tasks) => tasks.queue(request, JSON.stringify(params), delayMs))
+    const text = JSON.stringify(params)
+    if (!transaction) return this.#whileAlive(nodeId, (tasks) => tasks.queue(request, text, delayMs))
+
+    const connection = { transaction: '1', database: this.outbox.identity }
+    return this.#whileAlive(nodeId, ({ transactions }) =>
+      transactions.joinTask(connection, request, text, delayMs),
+    ).then(({ values, task }) => {
+      if (transaction === 'commit') this.outbox.commit(values)
+      return task as string
+    })
+  }
+
+  /** Moves the primary of the app's database. */
+  moveOutbox(nodeId: NodeId | undefined): void {
+    this.#outboxNode = nodeId
+    this.setPlan(this.plan)
   }
 
   /** Returns `service.tasks` of the service on a node. */
@@ -175,6 +199,7 @@ export class TaskWorld {
       this.#dead.add(nodeId)
       this.#gossip()
       if (this.primary === nodeId) this.switchOver(this.alive[0] as NodeId)
+      if (this.#outboxNode === nodeId) this.moveOutbox(this.alive.at(-1))
     })
   }
 
@@ -214,6 +239,13 @@ export class TaskWorld {
         },
         disk: { exists: () => disk.exists(), open: async () => this.#unreliable(node, await disk.open()).store },
         openDatabase: () => this.#openDatabase(node),
+        outboxes: {
+          open: async () =>
+            this.outbox.connect(() =>
+              delay(clock, this.random.float()).then(() => this.#outboxNode === nodeId && !this.#isLost()),
+            ),
+          events: { announce: () => {}, distribute: () => {} },
+        },
         announce: async () => {},
       },
       identity,
@@ -277,8 +309,23 @@ export class TaskWorld {
   }
 
   #applyPlan({ scopes }: WorldNode): void {
-    const scope = { project: 'shop', id: 'id', services: [DATABASE, SERVICE], keys: {}, ...this.plan }
-    scopes.apply({ scopes: [scope], others: [], services: [{ service: SERVICE, project: 'shop' }] }, () => true)
+    const nodeId = this.#outboxNode
+    const scope = {
+      project: 'shop',
+      id: 'id',
+      services: [APP_DATABASE, DATABASE, SERVICE],
+      keys: {},
+      ...this.plan,
+      ...(nodeId && { outboxes: [{ service: APP_DATABASE, nodeId }] }),
+    }
+    scopes.apply(
+      {
+        scopes: [scope],
+        others: [],
+        services: [SERVICE, APP_DATABASE].map((service) => ({ service, project: 'shop' })),
+      },
+      () => true,
+    )
   }
 
   #clockOf(owner: { isAlive: boolean }): Clock {

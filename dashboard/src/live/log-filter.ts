@@ -1,4 +1,5 @@
 import type { ApiQuery, LogLevel, ApiLogLine } from '../../../src/api/types.ts'
+import { serviceLogOf, wordsMatcher } from '../../../src/base/logging/log-search.ts'
 
 /** Log levels, least severe first. */
 export const LOG_LEVELS: readonly LogLevel[] = ['DEBUG', 'INFO', 'WARNING', 'ERROR', 'CRITICAL']
@@ -28,7 +29,7 @@ export const NO_FILTER: LogFilter = {
   traceId: '',
 }
 
-/** Returns a predicate that filters as the node does: by minimum level, logger substring and word prefixes. */
+/** Returns a predicate that filters as the node does. */
 export function matcherOf({
   nodeId,
   level,
@@ -40,32 +41,17 @@ export function matcherOf({
 }: LogFilter): (line: ApiLogLine) => boolean {
   const minLevel = level === '' ? 0 : LOG_LEVELS.indexOf(level)
   const loggerPart = logger.toLowerCase()
-  const loggers = service.split(',').map((name) => `Service.${name}.`)
-  const prefixes = wordsOf(search).map((word) => new RegExp(`(?<![\\p{L}\\p{N}])${word}`, 'u'))
+  const services = service.split(',')
+  const hasWords = wordsMatcher(search)
   return (line) => {
     if (nodeId !== '' && line.node_id !== nodeId) return false
     if (traceId !== '' && line.trace_id !== traceId) return false
     if (LOG_LEVELS.indexOf(line.level) < minLevel) return false
     if (loggerPart !== '' && !line.logger_name.toLowerCase().includes(loggerPart)) return false
-    if (service !== '' && !loggers.some((each) => `${line.logger_name}.`.startsWith(each))) return false
+    if (service !== '' && !services.includes(serviceLogOf(line.logger_name, () => line.fields) ?? '.')) return false
     if (host !== '' && line.fields?.['host'] !== host) return false
-    if (prefixes.length === 0) return true
-    const text = plain(`${line.message} ${line.fields ? JSON.stringify(line.fields) : ''}`)
-    return prefixes.every((prefix) => prefix.test(text))
+    return search === '' || hasWords(line.message, JSON.stringify(line.fields ?? {}))
   }
-}
-
-/** Splits a search into words of letters and digits only, which need no escaping in a regular expression. */
-function wordsOf(search: string): string[] {
-  return plain(search).match(/[\p{L}\p{N}]+/gu) ?? []
-}
-
-/** Removes case and accents, as the node's full-text index does. */
-function plain(text: string): string {
-  return text
-    .normalize('NFD')
-    .replaceAll(/\p{M}+/gu, '')
-    .toLowerCase()
 }
 
 /** Converts a filter to the parameters of `GET /api/logs` and of the WebSocket. */

@@ -527,7 +527,9 @@ export class NodeServiceHost implements ServiceHost {
     } catch (error) {
       // List the service anyway, with the reason why its manifest is unusable.
       const pool = this.#add(await this.#local.listedSpecOf(folder), 'folder')
-      pool.refuse(error instanceof Error ? error.message : String(error))
+      const reason = error instanceof Error ? error.message : String(error)
+      this.#needs.log.child('Services').warning('Service cannot start', { instance: `${pool.name}#0`, reason })
+      pool.refuse(reason)
       return pool
     }
   }

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { LogEntry, LogLevel } from '../../base/logging/log.ts'
+import { serviceLogOf } from '../../base/logging/log-search.ts'
 import { NODE_NOTE } from '../../base/services/node-note.ts'
 
 /** A log line from any node, as stored by a coordinator. All strings are length-limited and safe to display. */
@@ -26,7 +27,7 @@ export interface LogLine {
 }
 
 export function serviceOfLogger(logger: string): string | undefined {
-  return /^Service\.([^.]+)/.exec(logger)?.[1]
+  return serviceLogOf(logger, () => undefined)
 }
 
 /**
@@ -55,12 +56,13 @@ export function isAppLine({ logger, fieldsJson }: Pick<LogLine, 'logger' | 'fiel
   return logger.startsWith('Service.') && !fieldsJson.includes(NODE_NOTE_JSON)
 }
 
-/** Returns the service that wrote a line, or whose request a gateway has logged in it. */
+/** Returns the service in whose log a line belongs, or whose request a gateway has logged in it. */
 export function serviceOfLine({ logger, fieldsJson }: Pick<LogLine, 'logger' | 'fieldsJson'>): string | undefined {
-  return logger === 'Requests' ? (JSON.parse(fieldsJson) as { service?: string }).service : serviceOfLogger(logger)
+  const fields = (): { service?: string } => JSON.parse(fieldsJson)
+  return logger === 'Requests' ? fields().service : serviceLogOf(logger, fields)
 }
 
-/** Like {@link serviceOfLine}, for a line that has not been serialised. */
+/** Returns the service whose share of the log a line uses. A node's lines use its own share, so that no flood can push out a service's exit. */
 export function serviceOfEntry({ logger, fields: { service } }: LogEntry): string | undefined {
   return logger === 'Requests' && typeof service === 'string' ? service : serviceOfLogger(logger)
 }
@@ -74,7 +76,7 @@ export interface LogFilter {
   level?: LogLevel | undefined
   /** Case-insensitive substring of the logger name. */
   logger?: string | undefined
-  /** Exact name of the service that wrote the line, or several separated by commas. */
+  /** Exact name of a service, or several separated by commas. It selects their own lines, and those about their instances. */
   service?: string | undefined
   /** Only the lines of these services, as {@link serviceOfLine} assigns them. */
   within?: readonly string[] | undefined
@@ -82,7 +84,7 @@ export interface LogFilter {
   startsMs?: Readonly<Record<string, number>> | undefined
   /** Value of the line's `host` field, which is set on request logs and other lines about a host. */
   host?: string | undefined
-  /** Search terms. Each term must match the start of a word in the message or the fields, ignoring case. */
+  /** Search terms. Each term must occur in the message or the fields, ignoring case. */
   search?: string | undefined
   /** Trace ID (32 hex digits). Matches the lines of one call on all nodes. */
   traceId?: string | undefined

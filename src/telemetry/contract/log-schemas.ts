@@ -43,7 +43,7 @@ export const LOG_CRITERIA = z.strictObject({
   ),
   search: describe(
     z.string().max(256).optional(),
-    'Search terms. Each term must match the start of a word in the message or the fields, ignoring case',
+    'Search terms. Each term must occur in the message or the fields, ignoring case',
   ),
   trace_id: describe(
     z

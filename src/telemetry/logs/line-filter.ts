@@ -1,7 +1,8 @@
 import { ownValue } from '../../base/json/own-value.ts'
 import { type LogFilter, type LogLine, serviceOfLine, traceLineKindOf } from '../contract/log-line.ts'
 import { LOG_LEVELS } from '../../base/logging/log.ts'
-import { fieldOfHost, loggersOfServices, substringMatcher, wordsMatcher } from './search-words.ts'
+import { serviceLogOf, wordsMatcher } from '../../base/logging/log-search.ts'
+import { fieldOfHost, substringMatcher } from './search-words.ts'
 
 /** Fields of a line that a filter reads. */
 type FilteredLine = Pick<LogLine, 'timeMs' | 'level' | 'logger' | 'message' | 'fieldsJson' | 'traceId'>
@@ -12,7 +13,7 @@ export function lineMatcher(filter: LogFilter): (line: FilteredLine) => boolean 
   const rank = level === undefined ? 0 : LOG_LEVELS.indexOf(level)
   const isLogger = substringMatcher(logger)
   const hasWords = wordsMatcher(search)
-  const prefixes = service === undefined ? undefined : loggersOfServices(service)
+  const services = service?.split(',')
   return (line) =>
     line.timeMs >= sinceMs &&
     line.timeMs <= untilMs &&
@@ -20,7 +21,7 @@ export function lineMatcher(filter: LogFilter): (line: FilteredLine) => boolean 
     (traceId === undefined || line.traceId === traceId) &&
     traceLineKindOf(line.logger) === filter.kind &&
     isLogger(line.logger) &&
-    (prefixes?.some((prefix) => `${line.logger}.`.startsWith(prefix)) ?? true) &&
+    (services?.includes(serviceLogOf(line.logger, () => JSON.parse(line.fieldsJson)) ?? '.') ?? true) &&
     (filter.within?.includes(serviceOfLine(line) ?? '') ?? true) &&
     (!filter.startsMs || line.timeMs >= (ownValue(filter.startsMs, serviceOfLine(line) ?? '') ?? 0)) &&
     (host === undefined || line.fieldsJson.includes(fieldOfHost(host))) &&

@@ -1,43 +1,18 @@
+import { termsOf } from '../../base/logging/log-search.ts'
 import type { LogFilter } from '../contract/log-line.ts'
 
-/** Matches a word in the same way as the tokenizer of the search index. A word consists of letters and digits in any writing system. */
-const WORD = /[\p{L}\p{N}\p{Co}]+/gu
-const NO_WORD = '[^\\p{L}\\p{N}\\p{Co}]'
-const TERMS_MAX = 16
+/** The index has only the end of a trace's ID, which is enough to narrow a search down. */
+export const INDEXED_TRACE_CHARACTERS = 12
+const TRIGRAMS_MAX = 32
 
 /**
- * Splits a search string into terms. A term's words must be adjacent, and the last word matches as a prefix. Punctuation only separates words:
- * `worker-1 fail` becomes [['worker', '1'], ['fail']].
+ * Returns an FTS5 query for the lines that may match: those with the trigrams of the filter's words. No user input is interpreted as syntax.
+ * @returns undefined if no word has three characters
  */
-function termsOf(search: string): string[][] {
-  return search
-    .split(/\s+/)
-    .map((term) => term.match(WORD) ?? [])
-    .filter((words) => words.length > 0)
-    .slice(0, TERMS_MAX)
-}
-
-/**
- * @param traceId letters and digits only
- * @returns an FTS5 query in which no user input is interpreted as syntax, or undefined if there are no words
- */
-export function wordsQuery({
-  search = '',
-  host = '',
-  traceId,
-}: Pick<LogFilter, 'search' | 'host' | 'traceId'>): string | undefined {
-  const terms = [...termsOf(search), ...termsOf(host)].map((words) => `{message fields} : "${words.join(' ')}" *`)
-  if (traceId !== undefined) terms.push(`trace : "${traceId}"`)
-  return terms.length > 0 ? terms.join(' AND ') : undefined
-}
-
-/** In-memory equivalent of the index search. If `search` contains no words, every line matches. */
-export function wordsMatcher(search: string | undefined): (message: string, fieldsJson: string) => boolean {
-  const patterns = termsOf(search ?? '').map(
-    (words) => new RegExp(`(?<![\\p{L}\\p{N}\\p{Co}])${words.join(`${NO_WORD}+`)}`, 'iu'),
-  )
-  if (patterns.length === 0) return () => true
-  return (message, fieldsJson) => patterns.every((pattern) => pattern.test(message) || pattern.test(fieldsJson))
+export function trigramQuery({ search = '', host = '', traceId = '' }: LogFilter): string | undefined {
+  const words = [traceId.slice(-INDEXED_TRACE_CHARACTERS), search, host].flatMap(termsOf).flat()
+  const trigrams = words.flatMap((word) => [...word.matchAll(/(?=(...))/gu)].map(([, trigram]) => `"${trigram}"`))
+  return trigrams.length > 0 ? [...new Set(trigrams)].slice(0, TRIGRAMS_MAX).join(' AND ') : undefined
 }
 
 /** Returns a case-insensitive substring matcher. */
@@ -51,9 +26,4 @@ export function substringMatcher(part: string | undefined): (text: string) => bo
 /** Returns the JSON fragment that a line's fields contain if the line is about the given host. */
 export function fieldOfHost(host: string): string {
   return `"host":${JSON.stringify(host)}`
-}
-
-/** Returns the prefix of each service's logger names, including the trailing dot. @param services separated by commas */
-export function loggersOfServices(services: string): string[] {
-  return services.split(',').map((service) => `Service.${service}.`)
 }

@@ -59,7 +59,7 @@ test('passes every flag to the node', async (t) => {
   const flags = '--node worker-1 --level error --logger gos --grep a&b --since 10m --until 1m --limit 7'.split(' ')
   const { code, stderr } = await user.run('logs', ...flags)
   assert.equal(code, 0)
-  assert.equal(stderr, 'No matching log lines. Note that --grep "a&b" only matches the start of words\n')
+  assert.equal(stderr, 'No matching log lines\n')
   const { searchParams } = new URL(node.requests.at(-1)?.path ?? '', node.url)
   assert.deepEqual(Object.fromEntries(searchParams), {
     limit: '7',

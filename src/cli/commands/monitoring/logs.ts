@@ -12,7 +12,7 @@ import {
   withReport,
 } from '../../../client/options.ts'
 import { show } from '../../../client/terminal/show.ts'
-import { plain, styler } from '../../../client/terminal/style.ts'
+import { styler } from '../../../client/terminal/style.ts'
 import { requestFor } from '../../../client/session/api-client.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { findProject } from '../../../client/session/find-project.ts'
@@ -39,7 +39,7 @@ const logsCommand = (command: Command) =>
     .option('--level <level>', `minimum level: ${LOG_LEVELS.join(', ')}`, upperCaseWord(LOG_LEVELS))
     .option('--host <host>', 'only logs of requests to this host, as listed by "p2p hosts"')
     .option('--logger <text>', 'filter by logger name (substring)')
-    .option('--grep <words>', 'only lines that contain all these words (matches the start of words; ignores case)')
+    .option('--grep <words>', 'only lines that contain all these words or parts of words (ignores case)')
     .option('--trace <id>', 'only lines with this trace ID, across all nodes', traceId)
     .option(
       '--since <time>',
@@ -111,11 +111,7 @@ function filterQuery(service: string | undefined, flags: LogFlags, nowMs: number
 
 async function showPage(cli: CliContext, flags: LogFlags, { logs: lines, total }: ApiLogs): Promise<void> {
   if (flags.output === 'table' && total === 0) {
-    // Explain that `--grep` matches only the start of words. Otherwise, a user who searched for a substring might conclude that nothing was
-    // logged.
-    const searched =
-      flags.grep === undefined ? '' : `. Note that --grep "${plain(flags.grep)}" only matches the start of words`
-    cli.stderr.write(`No matching log lines${searched}\n`)
+    cli.stderr.write('No matching log lines\n')
     return
   }
   const style = styler(cli.output, cli.environment)

@@ -2,7 +2,7 @@ import type { DatabaseSync, SQLInputValue, StatementSync } from 'node:sqlite'
 import { largestShare } from '../../../base/services/fair-share.ts'
 import { cachedStatements, numberFrom } from '../../../base/services/prepare-database.ts'
 import { guessProject, type ProjectIndex } from '../../../base/services/project-index.ts'
-import { BYTES_OF_LINE, SERVICE_OF_LINE, SHARES_SCHEMA } from './schema.ts'
+import { BYTES_OF_LINE, SHARE_OF_LINE, SHARES_SCHEMA } from './schema.ts'
 
 /** Lines are counted in blocks of this many cursors, so that finding a service's oldest lines reads only one block. */
 const BLOCK_LINES = 1_024
@@ -86,7 +86,7 @@ export class LineShares {
     // The plus keeps SQLite from using the index of nodes, which would not limit the search to the block.
     const { ids, last } = this.#prepare(
       `SELECT json_group_array(id) AS ids, max(id) AS last FROM (SELECT id FROM lines l
-       WHERE l.id BETWEEN ? AND ? AND +l.node = ? AND coalesce(${SERVICE_OF_LINE}, '') = ? ORDER BY id LIMIT ?)`,
+       WHERE l.id BETWEEN ? AND ? AND +l.node = ? AND coalesce(${SHARE_OF_LINE}, '') = ? ORDER BY id LIMIT ?)`,
     ).get(first, first + BLOCK_LINES - 1, node, service, linesMax) as { ids: string; last: number | null }
     if (last !== null) return { condition: ['l.id IN (SELECT value FROM json_each(?))', ids], last }
     // Otherwise the caller would pick this share forever.
@@ -97,7 +97,7 @@ export class LineShares {
   /** The statement's last parameter is the highest cursor to include. */
   #prepareSums(condition: string): StatementSync {
     return this.#prepare(
-      `SELECT l.node AS node, coalesce(${SERVICE_OF_LINE}, '') AS service, l.id / ${BLOCK_LINES} AS block, count(*) AS lines,
+      `SELECT l.node AS node, coalesce(${SHARE_OF_LINE}, '') AS service, l.id / ${BLOCK_LINES} AS block, count(*) AS lines,
        sum(${BYTES_OF_LINE}) AS bytes FROM lines l WHERE ${condition} AND l.id <= ? GROUP BY +l.node, 2, 3`,
     )
   }

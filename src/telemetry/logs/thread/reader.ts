@@ -16,10 +16,18 @@ import {
   traceLineKindOf,
 } from '../../contract/log-line.ts'
 import { LOG_LEVELS } from '../../../base/logging/log.ts'
-import { fieldOfHost, loggersOfServices, wordsMatcher, wordsQuery } from '../search-words.ts'
+import { wordsMatcher } from '../../../base/logging/log-search.ts'
+import { fieldOfHost, INDEXED_TRACE_CHARACTERS, trigramQuery } from '../search-words.ts'
 import { failureOf } from './failure.ts'
 import type { CallsOf, LineRow } from './messages.ts'
-import { IS_TRACE_LINE, SERIOUS_RANK, SERVICE_OF_LINE, WORDS_SCHEMA, WORDS_VERSION } from './schema.ts'
+import {
+  IS_TRACE_LINE,
+  SERIOUS_RANK,
+  SERVICE_LOG_OF_LINE,
+  SERVICE_OF_LINE,
+  WORDS_SCHEMA,
+  WORDS_VERSION,
+} from './schema.ts'
 
 /** Number of lines that one indexing step adds to the index or checks for removal. Queries wait for the current step to finish. */
 const STEP_LINES = 500
@@ -86,6 +94,8 @@ export class LineReader {
   #db: DatabaseSync
   /** Whether searches run without an index because the disk has no space for it. */
   #isWithoutIndex = false
+  /** The search of the current query, which SQL calls as `has_words`. */
+  #hasWords = wordsMatcher(undefined)
 
   constructor(files: ReaderFiles) {
     this.#files = files
@@ -129,11 +139,9 @@ export class LineReader {
     if (!conditions) return { rows: [], end: Math.max(after, latest) }
     add(conditions, 'l.id > ?', after)
     add(conditions, 'l.id <= ?', latest)
-    const hasWords = wordsMatcher(filter.search)
     const rows: LineRow[] = []
     let characters = 0
     for (const line of this.#lines(conditions, 'ASC')) {
-      if (!hasWords(line.message, line.fields)) continue
       rows.push(rowOf(line))
       characters += line.message.length + line.fields.length
       if (rows.length >= limit || characters >= PAGE_CHARACTERS_MAX) return { rows, end: line.id }
@@ -188,6 +196,7 @@ export class LineReader {
       // With exclusive access, SQLite needs no disk space for a shared-memory file.
       if (this.#files.isAlone) db.exec('PRAGMA locking_mode = EXCLUSIVE')
       db.prepare('ATTACH ? AS store').run(this.#files.path)
+      db.function('has_words', (message, fields) => Number(this.#hasWords(message as string, fields as string)))
       resetForeignIndex(db)
     })
   }
@@ -201,7 +210,8 @@ export class LineReader {
     this.#transaction(() => {
       const { changes } = this.#db
         .prepare(
-          'INSERT INTO words (rowid, message, fields, trace) SELECT id, message, fields, trace FROM store.lines WHERE id > ? AND id <= ?',
+          `INSERT INTO words (rowid, message, fields, trace)
+          SELECT id, message, fields, substr(trace, -${INDEXED_TRACE_CHARACTERS}) FROM store.lines WHERE id > ? AND id <= ?`,
         )
         .run(indexed, last)
       this.#db.prepare('UPDATE progress SET indexed = ?, words = words + ?').run(last, changes)
@@ -235,7 +245,7 @@ export class LineReader {
    * Splits the matching lines into parts. A word search has two parts: the newest lines, which are not indexed yet, and the indexed lines.
    */
   #parts(filter: LogFilter, conditions: Conditions, order: Order): Part[] {
-    const query = wordsQuery(filter)
+    const query = trigramQuery(filter)
     if (query === undefined) {
       const from = `store.lines l ${indexHint(filter)}`
       return [this.#part({ from, order: `l.id ${order}`, ...conditions })]
@@ -247,7 +257,13 @@ export class LineReader {
       sql: ['w.words MATCH ?', ...conditions.sql],
       values: [query, ...conditions.values],
     }
-    const parts = [this.#freshPart(wordsMatcher(filter.search), conditions, indexed, order), this.#part(found)]
+    const fresh = {
+      from: 'store.lines l',
+      order: `l.id ${order}`,
+      sql: ['l.id > ?', ...conditions.sql],
+      values: [indexed, ...conditions.values],
+    }
+    const parts = [this.#part(fresh), this.#part(found)]
     return order === 'DESC' ? parts : parts.toReversed()
   }
 
@@ -263,18 +279,6 @@ export class LineReader {
     }
   }
 
-  #freshPart(
-    hasWords: ReturnType<typeof wordsMatcher>,
-    { sql, values }: Conditions,
-    indexed: number,
-    order: Order,
-  ): Part {
-    const fresh = { sql: [...sql, 'l.id > ?'], values: [...values, indexed] }
-    const inOrder = (): Iterable<StoredLine> =>
-      this.#lines(fresh, order).filter((line) => hasWords(line.message, line.fields))
-    return { inOrder, count: (max) => [...Iterator.from(inOrder()).take(max)].length }
-  }
-
   #lines({ sql, values }: Conditions, order: Order): IteratorObject<StoredLine> {
     const where = sql.length > 0 ? `WHERE ${sql.join(' AND ')}` : ''
     return this.#select(
@@ -288,7 +292,7 @@ export class LineReader {
     return rows as IteratorObject<StoredLine>
   }
 
-  /** Builds the SQL conditions for everything except the search words. @returns undefined if nothing can match */
+  /** Builds the SQL conditions of the current query. @returns undefined if nothing can match */
   #conditions(filter: LogFilter): Conditions | undefined {
     const conditions: Conditions = { sql: [], values: [] }
     const { nodeId, level, logger, service, host, traceId, sinceMs, untilMs } = filter
@@ -306,11 +310,8 @@ export class LineReader {
     if (rank >= SERIOUS_RANK) conditions.sql.push(`l.level >= ${SERIOUS_RANK}`)
     if (rank > 0) add(conditions, 'l.level >= ?', rank)
     if (logger !== undefined) add(conditions, 'instr(lower(l.logger), lower(?)) > 0', logger)
-    if (service !== undefined) {
-      const prefixes = loggersOfServices(service)
-      conditions.sql.push(`(${prefixes.map(() => "instr(l.logger || '.', ?) = 1").join(' OR ')})`)
-      conditions.values.push(...prefixes)
-    }
+    if (service !== undefined)
+      add(conditions, `${SERVICE_LOG_OF_LINE} IN (SELECT value FROM json_each(?))`, JSON.stringify(service.split(',')))
     if (filter.within)
       add(conditions, `${SERVICE_OF_LINE} IN (SELECT value FROM json_each(?))`, JSON.stringify(filter.within))
     if (filter.startsMs) {
@@ -335,6 +336,8 @@ export class LineReader {
         Math.floor(untilMs / MINUTE_MS),
       )
     }
+    this.#hasWords = wordsMatcher(filter.search)
+    if (filter.search) conditions.sql.push('has_words(l.message, l.fields)')
     return conditions
   }
 

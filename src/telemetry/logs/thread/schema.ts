@@ -1,3 +1,5 @@
+import { SUPERVISION_LOGGER } from '../../../base/logging/log-search.ts'
+
 /**
  * Schema version, stored in `user_version`. A file with a different version is moved aside rather than migrated, because it contains nothing
  * but log lines.
@@ -33,11 +35,16 @@ CREATE TABLE IF NOT EXISTS shares (
 CREATE TABLE IF NOT EXISTS shares_progress (id INTEGER PRIMARY KEY, counted INTEGER NOT NULL) STRICT;
 `
 
-/** `serviceOfLine` in SQL, for the `lines` table aliased as `l`. It never fails, whatever a node has sent. */
-export const SERVICE_OF_LINE = `CASE
-  WHEN l.logger = 'Requests' THEN CASE WHEN json_valid(l.fields) THEN CAST(l.fields ->> 'service' AS TEXT) END
-  WHEN l.logger GLOB 'Service.*' THEN substr(l.logger, 9, instr(substr(l.logger, 9) || '.', '.') - 1)
-END`
+const IN_REQUEST =
+  "WHEN l.logger = 'Requests' THEN CASE WHEN json_valid(l.fields) THEN CAST(l.fields ->> 'service' AS TEXT) END"
+const IN_LOGGER = "WHEN l.logger GLOB 'Service.*' THEN substr(l.logger, 9, instr(substr(l.logger, 9) || '.', '.') - 1)"
+const IN_INSTANCE = `WHEN l.logger = '${SUPERVISION_LOGGER}' THEN
+  CASE WHEN json_valid(l.fields) THEN substr(l.fields ->> 'instance', 1, instr(l.fields ->> 'instance', '#') - 1) END`
+
+/** `serviceOfEntry`, `serviceLogOf` and `serviceOfLine` in SQL, for the `lines` table aliased as `l`. They never fail, whatever a node has sent. */
+export const SHARE_OF_LINE = `CASE ${IN_REQUEST} ${IN_LOGGER} END`
+export const SERVICE_LOG_OF_LINE = `CASE ${IN_LOGGER} ${IN_INSTANCE} END`
+export const SERVICE_OF_LINE = `CASE ${IN_REQUEST} ${IN_LOGGER} ${IN_INSTANCE} END`
 
 /** Whether `traceLineKindOf` is defined for a line. */
 export const IS_TRACE_LINE = "(logger GLOB '*.$span' OR logger GLOB '*.$trace')"
@@ -49,16 +56,16 @@ export const ROW_BYTES = 96
 export const BYTES_OF_LINE = `${ROW_BYTES} + octet_length(l.logger) + octet_length(l.message) + octet_length(l.fields)`
 
 /** Version of the word index. An index with another version is rebuilt. */
-export const WORDS_VERSION = 2
+export const WORDS_VERSION = 3
 
 /**
- * Full-text index of the words and trace IDs in log lines. The index stores no text and can be rebuilt at any time, so it is never synced to
- * disk. Text is split into words according to Unicode 6.1, and case is ignored; see docs/internals/logs.md.
+ * Index of the trigrams in log lines. The index stores no text and can be rebuilt at any time, so it is never synced to
+ * disk. It has no positions, so each line that it finds is checked; see docs/internals/logs.md.
  */
 export const WORDS_SCHEMA = `
 DROP TABLE IF EXISTS words;
 DROP TABLE IF EXISTS progress;
-CREATE VIRTUAL TABLE words USING fts5(message, fields, trace, content='', contentless_delete=1, tokenize='unicode61 remove_diacritics 0');
+CREATE VIRTUAL TABLE words USING fts5(message, fields, trace, content='', contentless_delete=1, tokenize='trigram', detail=none);
 CREATE TABLE progress (indexed INTEGER NOT NULL, purged INTEGER NOT NULL, words INTEGER NOT NULL) STRICT;
 INSERT INTO progress VALUES (0, 0, 0);
 PRAGMA user_version = ${WORDS_VERSION};

@@ -1,3 +1,4 @@
+import { SUPERVISION_LOGGER } from '../../../base/logging/log-search.ts'
 import { DATA_REMINDERS } from '../../contract/advisories.ts'
 import type { LogLine, LogReader } from '../../contract/log-line.ts'
 import { messageOf } from '../../../base/errors.ts'
@@ -94,8 +95,8 @@ async function serviceAnswer(
   const elsewhere = await eventsOf(timeline, clock.wallMs(), { kinds: ['deploy', 'health', 'member'] })
   // Two queries are needed. One finds the lines that the service wrote, and the other finds the lines that nodes wrote about the service.
   const [own, named] = await Promise.all([
-    logs.query({ service: name, level: 'WARNING' }, { limit: LINES_MAX }),
-    logs.query({ logger: 'Services', search: name, level: 'WARNING' }, { limit: LINES_MAX }),
+    logs.query({ service: name, logger: 'Service.', level: 'WARNING' }, { limit: LINES_MAX }),
+    logs.query({ service: name, logger: SUPERVISION_LOGGER, level: 'WARNING' }, { limit: LINES_MAX }),
     needs.databases?.refresh(name),
   ])
   const listed = needs.problems.list()

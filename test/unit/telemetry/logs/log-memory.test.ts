@@ -53,7 +53,7 @@ describe('the in-memory log', () => {
     assert.deepEqual(messages(memory, { level: 'CRITICAL' }), ['CRITICAL'])
   })
 
-  test('filters by logger substring and word prefix, ignoring case and pattern syntax', () => {
+  test('filters by parts of the logger and of words, ignoring case and pattern syntax', () => {
     const memory = new LogMemory({ max: 10 })
     memory.sink(entry('Member joined', { logger: 'Gossip', fields: { nodeId: 'worker-1' } }))
     memory.sink(entry('Costs 5.00 (five)', { logger: 'Service.shop' }))
@@ -63,7 +63,7 @@ describe('the in-memory log', () => {
     assert.deepEqual(messages(memory, { search: 'WORKER-1' }), ['Member joined'], 'fields are searched too')
     assert.deepEqual(messages(memory, { search: '5.00 (FIVE)' }), ['Costs 5.00 (five)'])
     assert.deepEqual(messages(memory, { search: 'ärger' }), ['ÄRGER'])
-    for (const search of ['5x00', '[a-z]', '\\d', 'oined', 'worker-2'])
+    for (const search of ['5x00', '[a-z]', '\\q', 'oixed', 'worker-2'])
       assert.deepEqual(messages(memory, { search }), [], search)
     assert.equal(messages(memory, { logger: '', search: '.*' }).length, 3, 'a search without words matches everything')
   })

@@ -204,7 +204,7 @@ describe('the log store', () => {
     assert.deepEqual(await found({ service: 'Ne' }), [])
     assert.deepEqual(await found({ search: 'edge-17' }), ['Connection refused by edge-17', 'Member joined'])
     assert.deepEqual(await found({ search: 'refus EDGE-1' }), ['Connection refused by edge-17'])
-    assert.deepEqual(await found({ search: 'efused' }), [], 'only word prefixes match')
+    assert.deepEqual(await found({ search: 'efused' }), ['Connection refused by edge-17'])
     assert.deepEqual(await found({ search: 'NOT ( " * full' }), [], 'input is never treated as an operator')
     assert.deepEqual(await found({ search: '"(*' }), [
       'Connection refused by edge-17',
@@ -247,6 +247,9 @@ describe('the log store', () => {
       'b2',
       'x',
       '日本',
+      '支払いが失敗しました',
+      'ZeroDivisionError',
+      'भुगतान',
       '…',
       'a.b',
       '17',
@@ -259,7 +262,8 @@ describe('the log store', () => {
     const lines = await all(store)
     // The index updates automatically once there are enough new lines, so this exercises both paths.
     const searches = ['refuse', 'edge', 'edge-17', 'Ärger', 'b2 x', '日本', '…', 'a', '17 refused', 'edge 17', 'x x']
-    for (const search of searches) {
+    const parts = fc.sample(fc.tuple(text, fc.nat(8), fc.nat(12)), 20).map(([all, at, count]) => all.substr(at, count))
+    for (const search of [...searches, ...parts, '失敗', 'が失敗し', 'divisionerror', 'गता']) {
       const expected = lines.filter(lineMatcher({ search })).length
       for (let round = 0; round < 2; round++) assert.equal((await all(store, { search })).length, expected, search)
     }
@@ -624,6 +628,28 @@ test("a query and a stream within some services have their lines and their reque
   ] as const) {
     assert.deepEqual(messagesOf(await all(store, { within })), expected)
     assert.deepEqual(messagesOf((await all(store, {})).filter(lineMatcher({ within }))), expected)
+  }
+})
+
+test("a service's log has its node's lines about its instances, and no service can write to another's", async (t) => {
+  const store = await openStore(t)
+  const lines = [
+    ['Services', 'web#1'],
+    ['Service.web', undefined],
+    ['Services', 'web-2#1'],
+    ['Services', 'web'],
+    ['Services', ['web#1']],
+    ['Service.other', 'web#1'],
+  ].map(([logger, instance], index) => ({
+    message: `${index}`,
+    logger_name: logger,
+    fields: JSON.stringify({ instance }),
+  }))
+  await store.add('w1', batch(1, lines))
+
+  for (const filter of [{ service: 'web' }, { within: ['web'] }]) {
+    assert.deepEqual(messagesOf(await all(store, filter)), ['0', '1'])
+    assert.deepEqual(messagesOf((await all(store, {})).filter(lineMatcher(filter))), ['0', '1'])
   }
 })
 

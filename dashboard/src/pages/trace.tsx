@@ -24,7 +24,14 @@ export function TracePage() {
     queryFn: ({ signal }) => call('GET /api/traces/{id}', { params: { id: traceId }, signal }),
     refetchInterval: (query) => (isGrowing(query.state.data) ? EVERY_MS : retryAfterFailure(query)),
   })
-  if (!trace && error) return <PageHeader title="Trace is unavailable" crumb={TRACES} lead={messageOf(error)} />
+  if (!trace && error)
+    return (
+      <PageHeader
+        title="Trace is unavailable"
+        crumb={TRACES}
+        lead={messageOf(error, { 'params/id': `"${traceId}" is mistyped` })}
+      />
+    )
   if (!trace) return <PageLoading />
 
   const { steps, logs, notes } = trace

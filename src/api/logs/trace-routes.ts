@@ -33,10 +33,7 @@ export function registerTraceRoutes(app: App, needs: RouteNeeds): void {
     summary: 'List the kept traces of failed and slow requests, newest first',
     querystring: TRACES_QUERY,
     response: { 200: KEPT_TRACES },
-    handler: async (request) => {
-      const traces = await tracesFor(request).list(request.query)
-      return request.rights.withoutForeignNames({ traces })
-    },
+    handler: async (request) => request.rights.withoutForeignNames(await tracesFor(request).list(request.query)),
   })
 
   route('GET /api/traces/{id}', {

@@ -15,6 +15,10 @@ export const FLOWS_QUERY = LOG_CRITERIA.pick({ service: true })
 
 export const TRACES_QUERY = FLOWS_QUERY.extend({
   reason: describe(z.enum(KEEP_REASONS).optional(), 'Only the traces that were kept for this reason'),
+  group: describe(
+    z.enum(['true', 'false']).optional(),
+    `Lists equal traces once, with their count among the newest ${TRACES_LISTED_MAX}`,
+  ),
   limit: z.coerce.number().int().min(1).max(TRACES_LISTED_MAX).default(50),
 })
 export type TracesQuery = z.output<typeof TRACES_QUERY>
@@ -29,11 +33,19 @@ const KEPT_TRACE = z
     host: z.string().optional(),
     duration_ms: z.number(),
     message: describe(z.string().optional(), 'The error of the innermost step that failed'),
+    count: describe(
+      z.int().optional(),
+      'With `group`: how many have this step and error. The other fields are those of the newest',
+    ),
   })
   .register(SCHEMA_DOCS, { id: 'KeptTrace' })
 export type KeptTrace = z.infer<typeof KEPT_TRACE>
 
-export const KEPT_TRACES = z.object({ traces: describe(z.array(KEPT_TRACE), 'Newest first') })
+export const KEPT_TRACES = z.object({
+  traces: describe(z.array(KEPT_TRACE), 'Newest first'),
+  has_more: describe(z.boolean(), 'Whether older traces were left out'),
+})
+export type KeptTraceList = z.infer<typeof KEPT_TRACES>
 
 const STEP_ERROR = z.object({
   code: z.string().optional(),

@@ -4,7 +4,15 @@ import { recordOf, tryParseJson } from '../../base/json/parse-json.ts'
 import { roundTo } from '../../base/text/rounded.ts'
 import { delay, isoTime } from '../../base/time.ts'
 import { isAppLine, type LogFilter, type LogLine, type LogReader, serviceOfLogger } from '../contract/log-line.ts'
-import type { Flow, Flows, KeptTrace, Trace, TracesQuery } from '../contract/trace-schemas.ts'
+import {
+  type Flow,
+  type Flows,
+  type KeptTrace,
+  type KeptTraceList,
+  type Trace,
+  TRACES_LISTED_MAX,
+  type TracesQuery,
+} from '../contract/trace-schemas.ts'
 import { askNodes, type AskNodesNeeds } from './ask-nodes.ts'
 import type { NodeFlow } from './node-flows.ts'
 import { requestOfLine, REQUESTS_LOGGER } from './request-line.ts'
@@ -48,9 +56,16 @@ export class ClusterTraces {
     this.#needs = needs
   }
 
-  async list({ service, reason, limit }: TracesQuery): Promise<KeptTrace[]> {
+  async list({ group, limit, ...filter }: TracesQuery): Promise<KeptTraceList> {
+    const isGrouped = group === 'true'
+    const newest = await this.#newest({ ...filter, limit: isGrouped ? TRACES_LISTED_MAX : limit })
+    const traces = isGrouped ? grouped(newest.traces) : newest.traces
+    return { traces: traces.slice(0, limit), has_more: newest.has_more || traces.length > limit }
+  }
+
+  async #newest({ service, reason, limit }: TracesQuery): Promise<KeptTraceList> {
     const search = [MARK_MESSAGE.replace(' ', '-'), reason && `reason-${reason}`].filter(Boolean).join(' ')
-    const { lines } = await this.#needs.logs.query(
+    const { lines, total } = await this.#needs.logs.query(
       { kind: 'trace', service, search },
       { limit: limit * MARKS_PER_TRACE },
     )
@@ -62,7 +77,7 @@ export class ClusterTraces {
     const traces = [...Map.groupBy(marks, ({ line }) => line.traceId).values()].map(keptTraceOf)
     const newest = traces.sort((a, b) => b.trace.timestamp.localeCompare(a.trace.timestamp)).slice(0, limit)
 
-    return Promise.all(
+    const described = await Promise.all(
       newest.map(async ({ trace, failed }) => {
         const message = failed && (await this.#messageOf(failed))
         if (message === undefined) return trace
@@ -72,6 +87,7 @@ export class ClusterTraces {
         return { ...trace, message: isOfOther ? `${failed?.name}: ${message}` : message }
       }),
     )
+    return { traces: described, has_more: traces.length > limit || total > lines.length }
   }
 
   /** Like {@link get}, but waits for the log lines of a request that may have only just ended. */
@@ -188,6 +204,13 @@ function keptTraceOf(marks: readonly StoredMark[]): { trace: KeptTrace; failed: 
     duration_ms: durationMs,
   }
   return { trace, failed }
+}
+
+/** Errors count as equal if they differ only in IDs and long numbers. Those of up to three digits may be a status. */
+function grouped(traces: readonly KeptTrace[]): KeptTrace[] {
+  const keyOf = ({ reason, name, service, host, message = '' }: KeptTrace): string =>
+    JSON.stringify([reason, name, service, host, message.replaceAll(/\b(?!\d{3}\b)\w*\d\w*/g, '')])
+  return [...Map.groupBy(traces, keyOf).values()].map((same) => ({ ...(same[0] as KeptTrace), count: same.length }))
 }
 
 function placedRequestOf({

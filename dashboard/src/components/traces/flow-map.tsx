@@ -78,7 +78,9 @@ function Graph({ edges, nameOf }: { edges: Edge[]; nameOf: (id: string) => strin
 
 function Arrow({ edge, points, nameOf }: { edge: Edge; points: Point[]; nameOf: (id: string) => string }) {
   const { from, to, kind, per_s: perS, error_ratio: errorRatio } = edge
-  const rate = perS > 0 && perS < 1 ? `${formatAmount(perS * 60)} ${kind}s/min` : `${formatAmount(perS)} ${kind}s/s`
+  const amount = perS > 0 && perS < 1 ? `${formatAmount(perS * 60)} ${kind}s/min` : `${formatAmount(perS)} ${kind}s/s`
+  // The calls below a quiet host are those of a longer period.
+  const rate = kind === 'request' && perS === 0 ? 'no requests right now' : amount
   const errors = errorRatio > 0 ? `, ${percent(100 * errorRatio)} fail` : ''
   const times = `p50 ${milliseconds(edge.p50_ms)}, p99 ${milliseconds(edge.p99_ms)}`
   const { x, y } = points[1] as Point

@@ -30,6 +30,7 @@ const COLUMNS: Column<KeptTrace>[] = [
     ),
   },
   { title: 'Result', cell: ({ reason }) => <State tone={reason === 'failed' ? 'bad' : 'warn'} word={reason} /> },
+  { title: 'Count', kind: 'num', cell: ({ count = 1 }) => count, sortBy: ({ count = 1 }) => count },
   { title: 'Error', kind: 'wide grow fits', cell: ({ message = '' }) => escapeInvisible(message) },
   { title: 'Where', kind: 'widest', cell: ({ host, service }) => escapeInvisible(host ?? service) },
   { title: 'Took', kind: 'num wide', cell: (row) => milliseconds(row.duration_ms), sortBy: (row) => row.duration_ms },
@@ -43,7 +44,7 @@ export function TraceList({ service }: { service?: string }) {
   const reason = chosen === 'all' ? undefined : chosen
   const query = useQuery({
     queryKey: ['traces', service, reason],
-    queryFn: ({ signal }) => call('GET /api/traces', { query: { service, reason }, signal }),
+    queryFn: ({ signal }) => call('GET /api/traces', { query: { service, reason, group: 'true' }, signal }),
     refetchInterval: pollEvery(EVERY_MS),
   })
 
@@ -64,6 +65,7 @@ export function TraceList({ service }: { service?: string }) {
           </Empty>
         }
       />
+      {query.data?.has_more && <p className="trace-note muted small">Older traces are not listed or counted.</p>}
     </Section>
   )
 }

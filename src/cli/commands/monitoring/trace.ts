@@ -18,6 +18,7 @@ const COLUMNS: Column<KeptTrace>[] = [
   { title: 'TRACE', value: (trace) => trace.trace_id },
   { title: 'TIME', value: ({ timestamp }) => `${timestamp.slice(0, 19)}Z`, isOptional: true },
   { title: 'STEP', value: ({ name, host }) => (host ? `${name} (${host})` : name), ...NAME },
+  { title: 'COUNT', value: ({ count = 1 }) => String(count), align: 'right' },
   { title: 'TOOK', value: (trace) => durationText(trace.duration_ms), align: 'right' },
   {
     title: 'WHY',
@@ -68,6 +69,10 @@ async function list(cli: CliContext, session: Session, flags: TraceFlags): Promi
   const service = ofProject ? ofProject.services.join() : flags.service
   if (service === '') return showRows(cli, output, [], COLUMNS, NONE_KEPT)
 
-  const { traces } = await session.call('GET /api/traces', { query: { service, reason, limit } })
+  const group = output === 'table' ? 'true' : undefined
+  const { traces, has_more: hasMore } = await session.call('GET /api/traces', {
+    query: { service, reason, group, limit },
+  })
   await showRows(cli, output, traces, COLUMNS, NONE_KEPT)
+  if (hasMore && group) cli.stderr.write('There are older traces. To see others, use --service, --reason or --limit\n')
 }

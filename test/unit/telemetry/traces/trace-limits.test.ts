@@ -66,13 +66,13 @@ test('a flood of failures leaves room for a rare one, for a slow call and for an
   const others = [record('shop-stock/count', { durationMs: 1_000 }), record('blog-web/read', { error: FAILED })]
   await settle()
 
-  const kept = new Set((await readerOf().list(LISTED)).map(({ trace_id: id }) => id))
+  const kept = new Set((await readerOf().list(LISTED)).traces.map(({ trace_id: id }) => id))
   assert.deepEqual([kept.size, logs.lines.length], [122, 244])
   assert.ok([rare, ...others].every(({ traceId }) => kept.has(traceId)))
 
   clock.advance(60_000)
   const later = record('shop-stock/count', { error: FAILED })
-  assert.equal((await readerOf().list(LISTED))[0]?.trace_id, later.traceId)
+  assert.equal((await readerOf().list(LISTED)).traces[0]?.trace_id, later.traceId)
 })
 
 test("a caller's failures use its own budget, and refused strangers leave no trace", async () => {
@@ -85,12 +85,12 @@ test("a caller's failures use its own budget, and refused strangers leave no tra
   assert.deepEqual(logs.lines, [])
 
   record('shop-stock/count', { caller: from('blog-web'), error: DENIED })
-  assert.deepEqual(await readerOf({ visible: ['shop-stock'] }).list(LISTED), [])
-  assert.equal((await readerOf({ visible: ['blog-web'] }).list(LISTED)).length, 1)
+  assert.deepEqual((await readerOf({ visible: ['shop-stock'] }).list(LISTED)).traces, [])
+  assert.equal((await readerOf({ visible: ['blog-web'] }).list(LISTED)).traces.length, 1)
 
   for (let count = 0; count < 500; count++) record('shop-stock/count', { caller: from('blog-web'), error: FAILED })
   const own = record('shop-stock/count', { caller: from('shop-orders'), error: FAILED })
-  assert.ok((await readerOf().list(LISTED)).some(({ trace_id: id }) => id === own.traceId))
+  assert.ok((await readerOf().list(LISTED)).traces.some(({ trace_id: id }) => id === own.traceId))
 })
 
 test("a project that knows another's trace ID can neither read nor displace its steps", async () => {
@@ -176,7 +176,7 @@ test('a stream that fails is kept with its error, and one that its reader leaves
     else await assert.rejects(items.next())
     await settle()
 
-    const kept = await readerOf().list(LISTED)
+    const kept = (await readerOf().list(LISTED)).traces
     assert.match(kept.map(({ message }) => message).join(), expected)
   }
 })
@@ -190,5 +190,18 @@ test('the list says what a method threw, which its caller was not told', async (
   logs.add('n0', { ...entry, fields: { traceId, method: name, error } })
   await settle()
 
-  assert.equal((await readerOf().list(LISTED))[0]?.message, 'KeyError: 1')
+  assert.equal((await readerOf().list(LISTED)).traces[0]?.message, 'KeyError: 1')
+})
+
+test('equal errors are listed once with their count, so they do not push out the others', async () => {
+  const { record, settle, readerOf } = await startRecorder()
+  const fail = (message: string) => record('shop-stock/count', { error: { ...FAILED, message } })
+  fail('Order 1 was answered with 404')
+  for (const order of ['7', '48213', 'a1b2']) fail(`Order ${order} was answered with 503`)
+  await settle()
+
+  const { traces, has_more: hasMore } = await readerOf().list({ limit: 2, group: 'true' })
+  assert.deepEqual(traces.map(({ message, count }) => `${message?.slice(-3)}: ${count}`).sort(), ['404: 1', '503: 3'])
+  assert.equal(hasMore, false)
+  assert.equal((await readerOf().list({ limit: 2 })).has_more, true)
 })

@@ -28,6 +28,17 @@ const theme = createTheme({
   },
 })
 
+// The second click of a double click would repeat the action, or confirm the dialog that the first has opened.
+document.addEventListener(
+  'click',
+  (event) => {
+    if (event.detail < 2 || !(event.target as Element).closest('.mantine-Button-root, .link-button')) return
+    event.preventDefault()
+    event.stopPropagation()
+  },
+  { capture: true },
+)
+
 const queries = new QueryClient({
   defaultOptions: {
     // A browser that reports being offline may still reach a node on the same machine or local network.

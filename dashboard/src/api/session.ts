@@ -139,9 +139,12 @@ export async function loginByCredential(pasted: string): Promise<Session> {
 export async function logout({ hasCookie }: Session): Promise<void> {
   try {
     await call(hasCookie ? 'DELETE /auth/session' : 'POST /auth/revoke', { isLogin: true })
-  } finally {
-    clearToken()
+  } catch (error) {
+    // The session has ended already, or its token is a service account's, which is only forgotten.
+    const status = error instanceof ApiError ? error.status : 0
+    if (status !== 401 && (hasCookie || status !== 403)) throw error
   }
+  clearToken()
 }
 
 /** Deletes this tab's token. */

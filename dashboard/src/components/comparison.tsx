@@ -1,6 +1,7 @@
 import type { ReactNode } from 'react'
 import { ABSENT, byService, type ShownRow, takenBack } from '../../../src/deploy/contract/comparison-text.ts'
 import { escapeInvisible } from './visible-text.ts'
+import { withZonedTimes } from './format.ts'
 
 export interface Row extends Pick<ShownRow, 'service' | 'subject' | 'takes_back'> {
   current?: ReactNode
@@ -23,7 +24,7 @@ export function Comparison(props: { rows: readonly Row[] | undefined; warnings?:
           <b>Taken back</b>
           <ul>
             {losses.map((text) => (
-              <li key={text}>{escapeInvisible(text)}</li>
+              <li key={text}>{escapeInvisible(withZonedTimes(text))}</li>
             ))}
           </ul>
         </div>
@@ -32,7 +33,7 @@ export function Comparison(props: { rows: readonly Row[] | undefined; warnings?:
       {rows && rows.length > 0 && <ComparisonTable rows={rows} />}
       {otherWarnings.map((text) => (
         <p key={text} className="warn wrap">
-          {escapeInvisible(text)}
+          {escapeInvisible(withZonedTimes(text))}
         </p>
       ))}
     </>

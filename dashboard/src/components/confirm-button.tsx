@@ -56,6 +56,8 @@ export function ConfirmButton(props: {
   /** Disables the confirmation button while the dialog lacks a required choice. */
   isIncomplete?: boolean
   perform: () => Promise<unknown>
+  /** Called before the dialog opens, to reset what was chosen in it last time. */
+  onOpen?: () => void
   onDone?: () => void
 }) {
   const [isOpen, setOpen] = useState(false)
@@ -68,6 +70,7 @@ export function ConfirmButton(props: {
   })
   const open = (): void => {
     mutation.reset()
+    props.onOpen?.()
     setOpen(true)
   }
   return (

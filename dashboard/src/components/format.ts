@@ -75,6 +75,24 @@ export function dateTime(moment: string | number): string {
   return `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())} ${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}`
 }
 
+/** The browser's time zone, such as `Europe/Oslo`. All times are shown and entered in it. */
+export const TIME_ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone
+
+/** Like {@link dateTime}, with the zone's offset at that time: `2026-01-02 03:04:05 UTC+1`. */
+export function zonedTime(moment: string | number): string {
+  const minutes = -new Date(toUnixMs(moment)).getTimezoneOffset()
+  if (Number.isNaN(minutes)) return '–'
+
+  const size = Math.abs(minutes)
+  const offset = `${minutes < 0 ? '-' : '+'}${Math.floor(size / 60)}${size % 60 === 0 ? '' : `:${two(size % 60)}`}`
+  return `${dateTime(moment)} UTC${minutes === 0 ? '' : offset}`
+}
+
+/** Converts the ISO 8601 times in a coordinator's sentence to the browser's zone. */
+export function withZonedTimes(text: string): string {
+  return text.replaceAll(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z/g, (time) => zonedTime(time))
+}
+
 /** Returns local midnight, `daysAfter` days after the given time. Handles the 23- and 25-hour days of daylight saving time. */
 export function midnight(timeMs: number, daysAfter = 0): Date {
   const date = new Date(timeMs)

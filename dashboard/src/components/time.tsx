@@ -1,5 +1,5 @@
 import { useSyncExternalStore } from 'react'
-import { dateTime, duration, toUnixMs, shortTime } from './format.ts'
+import { duration, toUnixMs, shortTime, zonedTime } from './format.ts'
 
 /** Tick interval of the clock that all relative times share. */
 const EVERY_MS = 5_000
@@ -29,7 +29,7 @@ export function Ago({ at }: { at: string | number }) {
   const text =
     Math.abs(passed) < EVERY_MS ? 'just now' : passed > 0 ? `${duration(passed)} ago` : `in ${duration(-passed)}`
   return (
-    <time dateTime={new Date(ms).toISOString()} title={dateTime(ms)}>
+    <time dateTime={new Date(ms).toISOString()} title={zonedTime(ms)}>
       {text}
     </time>
   )
@@ -39,7 +39,7 @@ export function Ago({ at }: { at: string | number }) {
 export function ShortTime({ at }: { at: string | number }) {
   const now = useNow()
   return (
-    <time dateTime={new Date(toUnixMs(at)).toISOString()} title={dateTime(at)}>
+    <time dateTime={new Date(toUnixMs(at)).toISOString()} title={zonedTime(at)}>
       {shortTime(at, now)}
     </time>
   )
@@ -49,7 +49,7 @@ export function ShortTime({ at }: { at: string | number }) {
 export function For({ since }: { since: string | number }) {
   const passed = useNow() - toUnixMs(since)
   return (
-    <time dateTime={new Date(toUnixMs(since)).toISOString()} title={dateTime(since)}>
+    <time dateTime={new Date(toUnixMs(since)).toISOString()} title={zonedTime(since)}>
       for {duration(passed)}
     </time>
   )

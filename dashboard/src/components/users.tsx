@@ -235,7 +235,8 @@ export function InvitationLink({ invited: { user, invitation } }: { invited: Api
 }
 
 function RoleButton({ user, onDone }: { user: ApiUser; onDone: () => void }) {
-  const [grant, setGrant] = useState<Grant>(user.program ? { role: user.role } : grantOf(user))
+  const current: Grant = user.program ? { role: user.role } : grantOf(user)
+  const [grant, setGrant] = useState(current)
   return (
     <ConfirmButton
       text={user.program ?? grantText(user)}
@@ -243,6 +244,7 @@ function RoleButton({ user, onDone }: { user: ApiUser; onDone: () => void }) {
       title={`Change the role of ${escapeInvisible(user.name)}`}
       confirm="Change"
       appearance="link"
+      onOpen={() => setGrant(current)}
       perform={() =>
         call('PUT /api/users/{name}/role', {
           params: { name: user.name },

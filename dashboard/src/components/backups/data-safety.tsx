@@ -9,6 +9,7 @@ import { State } from '../state.tsx'
 import { Ago } from '../time.tsx'
 import type { Tone } from '../tone.ts'
 import { escapeInvisible } from '../visible-text.ts'
+import { RiskButtons } from './risk-buttons.tsx'
 
 const STATES: Record<DataSafety['state'], { word: string; tone: Tone }> = {
   safe: { word: 'safe', tone: 'ok' },
@@ -18,7 +19,15 @@ const STATES: Record<DataSafety['state'], { word: string; tone: Tone }> = {
 
 const COLUMNS: Column<DataSafety>[] = [
   { title: 'Data', cell: (data) => <DataLink data={data} /> },
-  { title: 'Status', cell: ({ state }) => <State {...STATES[state]} /> },
+  {
+    title: 'Status',
+    cell: (data) => (
+      <span className="form-row">
+        <State {...STATES[data.state]} />
+        <RiskButtons data={data} />
+      </span>
+    ),
+  },
   { title: 'Copies', kind: 'wide', cell: (data) => escapeInvisible(copiesText(data)) },
   { title: 'Lost with one machine', kind: 'wide', cell: ({ machine_loss: loss }) => escapeInvisible(loss.text) },
   { title: 'Lost with all', cell: ({ total_loss: loss }) => escapeInvisible(loss.text) },
@@ -52,7 +61,15 @@ export function DataSafetySummary({ title = 'Safety', of }: { title?: string; of
 /** Says how to schedule the backups of a data directory. Renders nothing if they are scheduled. */
 export function ScheduleHint({ name }: { name: string }) {
   const rows = useDataSafety().data?.filter((data) => data.name === name) ?? []
-  return <Risks rows={rows} causes={['no-backup']} />
+  const lacking = rows.filter(({ risks }) => risks.some(({ cause }) => cause === 'no-backup'))
+  return (
+    <>
+      <Risks rows={rows} causes={['no-backup']} />
+      {lacking.map((data) => (
+        <RiskButtons key={data.name} data={data} />
+      ))}
+    </>
+  )
 }
 
 function Risks({ rows, causes }: { rows: readonly DataSafety[]; causes?: Parameters<typeof riskLines>[1] }) {

@@ -7,7 +7,7 @@ import { call } from '../../api/http.ts'
 import { useBackups } from '../../live/use-backups.ts'
 import { useCluster } from '../../live/use-live.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
-import { dateTime, duration, toUnixMs } from '../format.ts'
+import { duration, toUnixMs, zonedTime } from '../format.ts'
 import { LiveComparison, useLiveComparison } from '../live-comparison.tsx'
 import { useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
@@ -42,7 +42,7 @@ export function RestoreButton(props: { details: ApiResult<'GET /api/backups/{nam
       <div className="form wrap">
         <RestoreComparison name={name} id={id} node={node} />
         <p>
-          All data of <b>{escapeInvisible(name)}</b> is replaced with backup {id} from {dateTime(time).slice(0, 16)}. It{' '}
+          All data of <b>{escapeInvisible(name)}</b> is replaced with backup {id} from {zonedTime(time)}. It{' '}
           <b>{lossSince(time)}</b>.
         </p>
         {suggested === undefined ? (

@@ -10,6 +10,7 @@ import { useShownProjects } from '../../live/use-projects.ts'
 import { Comparison } from '../comparison.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { escapeInvisible } from '../visible-text.ts'
+import { withZonedTimes } from '../format.ts'
 
 /**
  * Shows the coordinator's plan for a restore, and asks for confirmation.
@@ -45,7 +46,7 @@ export function RestoreForm(props: { request: RestoreRequest; project: string | 
   const sentences = (texts: readonly string[], className: string) =>
     texts.map((text) => (
       <p key={text} className={className}>
-        {escapeInvisible(text)}.
+        {escapeInvisible(withZonedTimes(text))}.
       </p>
     ))
   return (
@@ -62,14 +63,14 @@ export function RestoreForm(props: { request: RestoreRequest; project: string | 
         <>
           <Comparison rows={plan.comparison} warnings={plan.warnings} />
           <p>
-            <b>{escapeInvisible(plan.summary)}.</b> The current data is kept as unused data. Stopped meanwhile:{' '}
-            {escapeInvisible(plan.services.join(', '))}.
+            <b>{escapeInvisible(withZonedTimes(plan.summary))}.</b> The current data is kept as unused data. Stopped
+            meanwhile: {escapeInvisible(plan.services.join(', '))}.
           </p>
         </>
       ) : (
         !error && <p className="muted">Computing changes…</p>
       )}
-      {failure && <ErrorMessage>{messageOf(failure)}</ErrorMessage>}
+      {failure && <ErrorMessage>{withZonedTimes(messageOf(failure))}</ErrorMessage>}
       {/* After a refusal, another node may be the fix. */}
       <details open={error !== null || node !== ''}>
         <summary>Details and node</summary>

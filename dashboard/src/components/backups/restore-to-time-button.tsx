@@ -6,6 +6,7 @@ import { StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { RestoreForm } from './restore-form.tsx'
+import { dateTime, TIME_ZONE, withZonedTimes } from '../format.ts'
 
 type Subject = Pick<ServiceBackupStatus, 'name' | 'project' | 'recoverable'>
 
@@ -15,21 +16,26 @@ export function RestoreToTimeButton({ status: { name, project, recoverable = [] 
   const close = (): void => setTime(undefined)
   return (
     <>
-      <StyledButton onClick={() => setTime(recoverable[0]?.to.slice(0, 19) ?? '')}>Restore to a time…</StyledButton>
+      <StyledButton onClick={() => setTime(recoverable[0] ? dateTime(recoverable[0].to).replace(' ', 'T') : '')}>
+        Restore to a time…
+      </StyledButton>
       {time !== undefined && (
         <Dialog title={`Restore ${escapeInvisible(name)} to a time`} isOpen onClose={close}>
           <div className="form wrap">
             <TextInput
               type="datetime-local"
               step={1}
-              label="Time in UTC"
-              description={`The backups cover ${periodsText(recoverable)}.`}
+              label={`Time in ${TIME_ZONE}`}
+              description={`The backups cover ${withZonedTimes(periodsText(recoverable))}.`}
               value={time}
               onChange={(event) => setTime(event.currentTarget.value)}
             />
-            {time !== '' && (
-              // The browser omits seconds that are zero.
-              <RestoreForm request={{ name, at: `${time.padEnd(19, ':00')}Z` }} project={project} onClose={close} />
+            {!Number.isNaN(Date.parse(time)) && (
+              <RestoreForm
+                request={{ name, at: new Date(time).toISOString().replace('.000', '') }}
+                project={project}
+                onClose={close}
+              />
             )}
           </div>
         </Dialog>

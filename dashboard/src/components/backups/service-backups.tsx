@@ -9,7 +9,7 @@ import { reasonSentence } from '../alerts/reason.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Empty, ErrorMessage } from '../empty.tsx'
-import { bytes } from '../format.ts'
+import { bytes, withZonedTimes } from '../format.ts'
 import { PanelLoading } from '../loading.tsx'
 import { Facts, Section } from '../section.tsx'
 import { Ago, ShortTime } from '../time.tsx'
@@ -79,7 +79,7 @@ function factsOf(status: ServiceBackupStatus): [string, ReactNode][] {
     ['Last good backup', <LastGood status={status} />],
     ['Last verified restore', <LastVerified status={status} />],
   ]
-  if (status.recoverable) facts.push(['Can be restored to', periodsText(status.recoverable)])
+  if (status.recoverable) facts.push(['Can be restored to', withZonedTimes(periodsText(status.recoverable))])
   if (status.format === 'objects' && settings && !status.advice)
     facts.push(['Changes are backed up', 'Every 5 minutes'])
   if (next !== undefined) facts.push(['Next backup', <Ago at={next} />])

@@ -10,7 +10,7 @@ import { RestoreToTimeButton } from '../backups/restore-to-time-button.tsx'
 import { StyledButton } from '../confirm-button.tsx'
 import { type Column, DataTable } from '../data-table.tsx'
 import { Dialog } from '../dialog.tsx'
-import { dateTime } from '../format.ts'
+import { dateTime, zonedTime } from '../format.ts'
 import { Section } from '../section.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 
@@ -67,7 +67,7 @@ export function RestorePoints({ project }: { project: string }) {
         empty={null}
       />
       {chosen && (
-        <Dialog title={`Restore to ${dateTime(chosen.time).slice(0, 16)}`} isOpen onClose={close}>
+        <Dialog title={`Restore to ${zonedTime(chosen.time)}`} isOpen onClose={close}>
           <RestoreForm request={{ name: project, id: chosen.id }} project={project} onClose={close} />
         </Dialog>
       )}

@@ -1,13 +1,11 @@
-import { Button, Checkbox, NativeSelect, NumberInput, Textarea, TextInput } from '@mantine/core'
+import { Button, Checkbox, NativeSelect, Textarea, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { type FormEvent, useMemo, useState } from 'react'
-import type { ApiJsonSchema, ApiMethodDetails } from '../../../../src/api/types.ts'
+import type { ApiMethodDetails } from '../../../../src/api/types.ts'
 import { callMethod, messageOf } from '../../api/http.ts'
 import { CopyButton } from '../copy-button.tsx'
 import { ErrorMessage } from '../empty.tsx'
-
-/** Value of a form field. JSON fields hold the unparsed string. */
-type FieldValue = string | number | boolean | undefined
+import { type CallField, callFields, paramsOf, parseJsonField } from './call-fields.ts'
 
 /** The method details that are needed to make a call. */
 export type CallableMethod = Pick<ApiMethodDetails, 'name' | 'description' | 'params' | 'required_role'>
@@ -20,14 +18,14 @@ export function CallForm(props: {
   target: string | undefined
 }) {
   const { service, method, target } = props
-  const fields = Object.entries(method.params?.properties ?? {})
+  const fields = callFields(method.params)
   // Empty `properties` means no parameters. A schema without `properties` accepts any parameters.
   const takesAnything = method.params !== null && method.params.properties === undefined
-  const [values, setValues] = useState<Record<string, FieldValue>>(() => defaultsOf(fields))
+  const [texts, setTexts] = useState<ReadonlyMap<string, string>>(new Map())
   const [raw, setRaw] = useState('{}')
   const call = useMutation({
     mutationFn: async () => {
-      const params = takesAnything ? parsed('Parameters', raw) : paramsOf(fields, values)
+      const params = takesAnything ? parseJsonField('Parameters', raw) : paramsOf(fields, texts)
       const startedAt = performance.now()
       const answer = await callMethod(target, `${service}/${method.name}`, params)
       return { answer, tookMs: performance.now() - startedAt }
@@ -44,14 +42,12 @@ export function CallForm(props: {
   return (
     <form className="form" onSubmit={submit}>
       {method.description !== '' && <p className="muted">{method.description}</p>}
-      {fields.map(([name, schema]) => (
+      {fields.map((field) => (
         <Field
-          key={name}
-          name={name}
-          schema={schema}
-          isRequired={method.params?.required?.includes(name) ?? false}
-          value={values[name]}
-          onChange={(value) => setValues({ ...values, [name]: value })}
+          key={field.name}
+          field={field}
+          text={texts.get(field.name) ?? field.initialText}
+          onChange={(text) => setTexts((before) => new Map(before).set(field.name, text))}
         />
       ))}
       {fields.length === 0 && !takesAnything && <p className="muted">This method has no parameters.</p>}
@@ -82,109 +78,33 @@ export function CallForm(props: {
   )
 }
 
-function Field(props: {
-  name: string
-  schema: ApiJsonSchema
-  isRequired: boolean
-  value: FieldValue
-  onChange: (value: FieldValue) => void
-}) {
-  const { name, schema, value, onChange } = props
+function Field({ field, text, onChange }: { field: CallField; text: string; onChange: (text: string) => void }) {
+  const { name, description, kind, choices, whenEmpty, initialText } = field
+  const labels = { label: name, ...(description !== undefined && { description }) }
   const common = {
-    label: name,
-    required: props.isRequired,
-    ...(schema.description !== undefined && { description: schema.description }),
+    ...labels,
+    withAsterisk: whenEmpty !== 'left-out' && initialText === '',
+    value: text,
+    onChange: (event: { currentTarget: { value: string } }) => onChange(event.currentTarget.value),
   }
-  if (schema.enum) {
+
+  if (kind === 'checkbox')
     return (
-      <NativeSelect
-        {...common}
-        data={['', ...schema.enum.map(String)]}
-        value={String(value ?? '')}
-        onChange={(event) => onChange(event.currentTarget.value || undefined)}
+      <Checkbox
+        {...labels}
+        checked={text === 'true'}
+        onChange={(event) => onChange(String(event.currentTarget.checked))}
       />
     )
+  if (kind === 'choice') {
+    const options = choices.map((choice, index) => ({
+      value: String(index),
+      label: typeof choice === 'string' && choice !== '' ? choice : JSON.stringify(choice),
+    }))
+    return <NativeSelect {...common} data={[{ value: '', label: '' }, ...options]} />
   }
-  const kind = kindOf(schema) ?? 'any'
-  switch (kind) {
-    case 'boolean':
-      return (
-        <Checkbox
-          label={name}
-          {...(schema.description !== undefined && { description: schema.description })}
-          checked={value === true}
-          onChange={(event) => onChange(event.currentTarget.checked)}
-        />
-      )
-    case 'number':
-    case 'integer':
-      return (
-        <NumberInput
-          {...common}
-          value={typeof value === 'number' ? value : ''}
-          onChange={(entered) => onChange(entered === '' ? undefined : Number(entered))}
-          allowDecimal={kind === 'number'}
-          hideControls
-        />
-      )
-    case 'string':
-      return (
-        <TextInput
-          {...common}
-          value={String(value ?? '')}
-          onChange={(event) => onChange(event.currentTarget.value || undefined)}
-        />
-      )
-    default:
-      return (
-        <Textarea
-          {...common}
-          label={`${name} (JSON)`}
-          value={String(value ?? '')}
-          onChange={(event) => onChange(event.currentTarget.value || undefined)}
-          classNames={{ input: 'mono' }}
-          rows={3}
-        />
-      )
-  }
-}
+  if (kind === 'json') return <Textarea {...common} label={`${name} (JSON)`} classNames={{ input: 'mono' }} rows={3} />
 
-/** Returns the schema's first non-null type, or undefined if it has none. */
-function kindOf({ type }: ApiJsonSchema): string | undefined {
-  return Array.isArray(type) ? type.find((kind) => kind !== 'null') : type
-}
-
-function isJsonField(schema: ApiJsonSchema): boolean {
-  return !schema.enum && !['boolean', 'number', 'integer', 'string'].includes(kindOf(schema) ?? '')
-}
-
-function defaultsOf(fields: [string, ApiJsonSchema][]): Record<string, FieldValue> {
-  return Object.fromEntries(fields.map(([name, schema]) => [name, defaultOf(schema)]))
-}
-
-function defaultOf(schema: ApiJsonSchema): FieldValue {
-  const value = schema.default
-  if (value === undefined) return undefined
-  return isJsonField(schema) ? JSON.stringify(value) : (value as FieldValue)
-}
-
-/** @throws {Error} if a JSON field contains invalid JSON */
-function paramsOf(fields: [string, ApiJsonSchema][], values: Record<string, FieldValue>): Record<string, unknown> {
-  const params: Record<string, unknown> = {}
-  for (const [name, schema] of fields) {
-    const value = values[name]
-    if (value === undefined) continue
-    if (schema.enum) params[name] = schema.enum.find((choice) => String(choice) === String(value))
-    else if (isJsonField(schema)) params[name] = parsed(name, String(value))
-    else params[name] = value
-  }
-  return params
-}
-
-function parsed(name: string, text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch (error) {
-    throw new Error(`${name} is not valid JSON: ${messageOf(error)}`, { cause: error })
-  }
+  // An input for numbers would drop keystrokes, and a phone's keypad for them has no minus.
+  return <TextInput {...common} autoCapitalize="off" autoCorrect="off" />
 }

@@ -12,7 +12,7 @@ import { useCluster, useLive } from '../../live/use-live.ts'
 import { useIsStatusKnown, useProblems } from '../../live/use-problems.ts'
 import { ClusterChart, type NodeBar } from './cluster-chart.tsx'
 import { Dialog } from '../dialog.tsx'
-import { formatCount, timeOfDay } from '../format.ts'
+import { formatCount, timeOfDay, TIME_ZONE } from '../format.ts'
 import {
   BackupsIcon,
   CertificatesIcon,
@@ -108,6 +108,7 @@ export function Shell() {
             More
           </button>
         </nav>
+        <span className="nav-zone">Times in {TIME_ZONE.replaceAll('_', ' ')}</span>
         <Footer />
       </header>
       <ConnectionBanner />

@@ -25,6 +25,8 @@ type Gate =
   | { state: 'outside'; refusal?: string }
   | { state: 'invited'; secret: string }
   | { state: 'inside'; session: Session }
+  /** Signing out has failed. */
+  | { state: 'still-inside'; session: Session; problem: string }
 
 /**
  * How often to request a session renewal. This is frequent enough even for a one-hour session, which can only be renewed in its last 30
@@ -82,11 +84,13 @@ export function SessionGate({ children }: { children: ReactNode }) {
     }
   }, [cluster, queries, session, desired])
 
-  const leave = useCallback(() => {
-    if (!session) return
-    logout(session).catch(() => {})
-    setGate({ state: 'outside' })
-  }, [session])
+  const signOut = useCallback((session: Session) => {
+    logout(session).then(
+      () => setGate({ state: 'outside' }),
+      (error: unknown) => setGate({ state: 'still-inside', session, problem: messageOf(error) }),
+    )
+  }, [])
+  const leave = useCallback(() => session && signOut(session), [session, signOut])
   const stay = useCallback(() => {
     clearHostSignIn()
     setWanted(undefined)
@@ -94,7 +98,7 @@ export function SessionGate({ children }: { children: ReactNode }) {
   const live = useMemo(() => (session ? { cluster, session, logout: leave } : undefined), [cluster, session, leave])
 
   const isIn = session !== undefined && !desired
-  const isAsking = gate.state === 'asking' || gate.state === 'unreachable'
+  const isAsking = gate.state === 'asking' || gate.state === 'unreachable' || gate.state === 'still-inside'
   const { part: signInPages, error } = useLazyModule(loadSignInPages, !isIn && !isAsking)
   if (gate.state === 'asking') return CONNECTING
   if (gate.state === 'unreachable') {
@@ -104,6 +108,23 @@ export function SessionGate({ children }: { children: ReactNode }) {
           <p>{gate.problem} Retrying every few seconds.</p>
           <Button mt={12} onClick={() => void ask()}>
             Retry now
+          </Button>
+        </Empty>
+      </main>
+    )
+  }
+  if (gate.state === 'still-inside') {
+    return (
+      <main className="login">
+        <Empty title="You are still signed in">
+          <p role="alert">
+            Signing out has failed, so anyone at this browser can still use your account. {gate.problem}
+          </p>
+          <Button mt={12} mr={8} onClick={() => signOut(gate.session)}>
+            Sign out
+          </Button>
+          <Button mt={12} variant="default" onClick={() => setGate({ state: 'inside', session: gate.session })}>
+            Stay signed in
           </Button>
         </Empty>
       </main>

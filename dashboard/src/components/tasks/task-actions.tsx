@@ -6,14 +6,24 @@ import type { TaskDetails, TaskCriteria } from '../../../../src/tasks/contract/t
 import { call } from '../../api/http.ts'
 import { ConfirmButton } from '../confirm-button.tsx'
 import { formatCount } from '../format.ts'
+import { escapeInvisible } from '../visible-text.ts'
 
 const DROP_EFFECT = 'A dropped task never runs and cannot be restored. Its id no longer prevents a duplicate.'
 
 /** Retries or drops all dead-lettered tasks that match the filters, and shows the result. */
-export function DeadLetterActions({ selection, count }: { selection: TaskCriteria; count: number }) {
+export function DeadLetterActions(props: { selection: TaskCriteria; count: number; methods: readonly string[] }) {
+  const { selection, count, methods } = props
   const queries = useQueryClient()
   const [result, setResult] = useState<string>()
   const what = formatCount(count, 'dead-lettered task')
+  const { project, method = project } = selection
+  const owner = method === undefined ? 'all projects and services' : escapeInvisible(method)
+  const scope = (
+    <p>
+      This applies to <b>{owner}</b>
+      {methods.length > 0 && `, including ${escapeInvisible(methods.join(', '))}`}.
+    </p>
+  )
 
   const change = (action: 'retry' | 'drop', done: string) => async (): Promise<void> => {
     const { changed, unknown } = await call(`POST /api/tasks/${action}`, { body: selection })
@@ -33,6 +43,7 @@ export function DeadLetterActions({ selection, count }: { selection: TaskCriteri
             appearance="main"
             perform={change('retry', 'retried')}
           >
+            {scope}
             They run now, with all their attempts again. Saved steps are not repeated.
           </ConfirmButton>
           <ConfirmButton
@@ -42,6 +53,7 @@ export function DeadLetterActions({ selection, count }: { selection: TaskCriteri
             isDangerous
             perform={change('drop', 'dropped')}
           >
+            {scope}
             {DROP_EFFECT}
           </ConfirmButton>
         </>

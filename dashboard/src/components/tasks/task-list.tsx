@@ -110,6 +110,7 @@ export function TaskList({ project, services, mayOperate }: TaskListProps) {
       {mayOperate && (
         <DeadLetterActions
           selection={{ ...selection, state: 'dead' }}
+          methods={[...new Set(rows.filter((row) => row.state === 'dead').map((row) => row.method))]}
           count={(state === 'all' || state === 'dead') && !query.isPlaceholderData ? (counts?.dead ?? 0) : 0}
         />
       )}

@@ -29,6 +29,8 @@ export function DataTab() {
           ]}
         />
       </Section>
+      <DataSafetySummary of={({ project: owner }) => owner === project.name} />
+      {(project.services.length > 0 || project.deploy) && <RestorePoints project={project.name} />}
       {databases.map(
         ({ name, status }) =>
           status && (
@@ -51,8 +53,6 @@ export function DataTab() {
           ),
       )}
       {buckets.map(({ name, status }) => status && <BucketFacts key={name} status={status} />)}
-      <DataSafetySummary of={({ project: owner }) => owner === project.name} />
-      {(project.services.length > 0 || project.deploy) && <RestorePoints project={project.name} />}
     </div>
   )
 }

@@ -10,8 +10,8 @@ FROM pg_extension WHERE extname = 'pg_stat_statements' \gset
   WITH totals AS (
     SELECT to_hex(queryid) AS id, min(left(query, 1024) COLLATE "C") AS query, sum(calls) AS calls, round(sum(total_exec_time)::numeric, 1) AS total_ms
     FROM :schema.pg_stat_statements(true) JOIN pg_database ON pg_database.oid = dbid
-    -- Quick queries of the catalogs, and those of the admin's checks and backups, would crowd out the queries of a quiet app.
-    WHERE (datname = :'own' OR datname <> 'postgres' AND NOT datistemplate) AND calls > 0
+    -- Quick queries of the catalogs, and those of the admin's checks and backups and of the task queue, would crowd out the queries of a quiet app.
+    WHERE (datname = :'own' OR datname NOT IN ('postgres', 'p2p_tasks') AND NOT datistemplate) AND calls > 0
       AND (mean_exec_time >= 100 OR query !~ '(FROM|JOIN) (pg_catalog\.|pg_(roles|class|database|collation|extension|stat_))|^SELECT \$1 \|\| ')
       AND (mean_exec_time >= 10 OR userid = datdba OR pg_get_userbyid(userid) <> session_user)
     GROUP BY queryid ORDER BY 4 DESC LIMIT 5000

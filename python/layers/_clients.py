@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Coroutine, Mapping
 from typing import Any, Callable, Literal, NamedTuple
 
 from ._link import CURRENT_CALL, Call, Link, Message
+from ._shapes import reader_of
 from ._transaction import Transaction
 from ._values import BadValue, to_json
 from ._watched import Watched
@@ -168,7 +169,8 @@ class Events:
     def __init__(self, link: Link | None) -> None:
         self._link = link
         self._numbers = itertools.count(1)
-        self._handlers: dict[int, Callable[..., Any]] = {}
+        #: Each handler, with the function that converts its data.
+        self._handlers: dict[int, tuple[Callable[..., Any], Callable[[Any], Any]]] = {}
         #: The subscriptions that must succeed for the service to start. None once it has started.
         self._starting: list[Awaitable[None]] | None = []
 
@@ -193,7 +195,7 @@ class Events:
     ) -> Callable[[], None]:
         """Calls `handler(data)` or `handler(data, event)` for each event. Returns a function that unsubscribes."""
         number = next(self._numbers)
-        self._handlers[number] = handler
+        self._handlers[number] = (handler, reader_of(handler))
         request = {"type": "subscribe", "subscription": number, "pattern": pattern, "delivery": delivery}
         confirmation = self._request(request, f"Cannot subscribe to {pattern}")
         if self._starting is not None:
@@ -213,15 +215,20 @@ class Events:
         for confirmation in starting or []:
             await confirmation
 
-    def _handler_of(self, request: Message) -> tuple[Callable[..., Any] | None, Event, bool]:
-        """Returns the handler of an event, unless it has unsubscribed, the event, and whether the handler takes it."""
-        handler = self._handlers.get(request["subscription"])
+    def _handler_of(self, request: Message) -> tuple[Callable[..., Any] | None, Any, Event, bool]:
+        """Returns an event's handler, unless it has unsubscribed, the data, the event, and whether it takes that."""
         event = Event(request["topic"], request["from"]["service"], request["from"]["nodeId"])
+        subscription = self._handlers.get(request["subscription"])
+        if not subscription:
+            return None, None, event, False
+
+        handler, read = subscription
+        data = read(request.get("data"))
         try:
-            inspect.signature(handler or print).bind(None, event)
+            inspect.signature(handler).bind(None, event)
         except (TypeError, ValueError):
-            return handler, event, False
-        return handler, event, True
+            return handler, data, event, False
+        return handler, data, event, True
 
 
 def milliseconds(seconds: float | None) -> int | None:

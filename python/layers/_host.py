@@ -261,11 +261,11 @@ class Host:
         return {"isDone": True}
 
     async def _event(self, request: Message) -> Message:
-        handler, event, takes_event = self._runtime.events._handler_of(request)
+        handler, data, event, takes_event = self._runtime.events._handler_of(request)
         if handler:
             name = getattr(handler, "__name__", event.topic)
-            incoming = IncomingCall(name, {"data": request.get("data")}, self._running[request["id"]][1], event)
-            function = functools.partial(handler, request.get("data"), *([event] if takes_event else []))
+            incoming = IncomingCall(name, {"data": data}, self._running[request["id"]][1], event)
+            function = functools.partial(handler, data, *([event] if takes_event else []))
             await self._invoke(incoming, function, self._runner(incoming, function))
         return {}
 

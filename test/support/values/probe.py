@@ -13,6 +13,12 @@ class Box:
     content: object
 
 
+@dataclasses.dataclass
+class Heard:
+    id: str
+    value: object = None
+
+
 def cycle():
     loop = {}
     loop["self"] = loop
@@ -35,8 +41,8 @@ class Run(BaseService):
         self.slots = collections.defaultdict(asyncio.get_running_loop().create_future)
         self.events.subscribe("subscribe.NAME", self.on_event)
 
-    async def on_event(self, data):
-        await self.hear(**data)
+    async def on_event(self, data: Heard):
+        await self.hear(data.id, data.value)
 
     @service_method(public=True, timeout=120)
     async def send(self, orders):

@@ -44,7 +44,8 @@ export function sendable(
   isShared = false,
 ): unknown {
   try {
-    return convert(value, '', rules.depthMax, rules, isShared) ?? null
+    const sent = convert(value, '', rules.depthMax, rules) ?? null
+    return isShared ? copyOf(sent) : sent
   } catch (error) {
     throw errorOf(Refusal.of(error).sentence(rules))
   }
@@ -100,7 +101,7 @@ function isScalar(value: unknown): boolean {
 }
 
 /** @param levels how many more levels of objects and arrays are allowed */
-function convert(provided: unknown, key: Key, levels: number, rules: ValueRules, isShared: boolean): unknown {
+function convert(provided: unknown, key: Key, levels: number, rules: ValueRules): unknown {
   if (provided === undefined || isScalar(provided)) return provided
 
   const hasToJson = typeof (provided as Members)['toJSON'] === 'function'
@@ -112,16 +113,16 @@ function convert(provided: unknown, key: Key, levels: number, rules: ValueRules,
   }
 
   if (levels === 0) throw new Refusal(TOO_DEEP)
-  if (Array.isArray(value)) return itemsOf(value, levels - 1, rules, isShared)
+  if (Array.isArray(value)) return itemsOf(value, levels - 1, rules)
 
-  if (value.constructor === Object && !hasToJson) return membersOf(value, value as Members, levels - 1, rules, isShared)
+  if (value.constructor === Object && !hasToJson) return membersOf(value, value as Members, levels - 1, rules)
 
   const problem = problemOfObject(value)
   if (problem !== undefined) throw new Refusal(problem)
 
   const isInstance = hasToJson || (Object.getPrototypeOf(value) ?? Object.prototype) !== Object.prototype
   const inside: ValueRules = isInstance && !rules.isInInstance ? { ...rules, isInInstance: true } : rules
-  return membersOf(provided as object, { ...value }, levels - 1, inside, isShared)
+  return membersOf(provided as object, { ...value }, levels - 1, inside)
 }
 
 interface WithToJson {
@@ -142,15 +143,15 @@ function jsonOf(value: WithToJson, key: Key): unknown {
   return json instanceof Date && json !== value ? jsonOf(json, key) : json
 }
 
-function itemsOf(items: readonly unknown[], levels: number, rules: ValueRules, isShared: boolean): readonly unknown[] {
-  let copy = isShared || items.constructor !== Array ? Array.from(items) : undefined
+function itemsOf(items: readonly unknown[], levels: number, rules: ValueRules): readonly unknown[] {
+  let copy = items.constructor === Array ? undefined : Array.from(items)
   let at = 0
   try {
     for (; at < items.length; at++) {
       const item = items[at]
       if (isScalar(item)) continue
 
-      const sent = convert(item, at, levels, rules, isShared)
+      const sent = convert(item, at, levels, rules)
       if (item === undefined && rules.isInput) throw new Refusal('is undefined, which would arrive as null. Send null')
       if (sent !== item || sent === undefined) (copy ??= Array.from(items))[at] = sent ?? null
     }
@@ -161,8 +162,8 @@ function itemsOf(items: readonly unknown[], levels: number, rules: ValueRules, i
 }
 
 /** @param source the object that has supplied the members */
-function membersOf(source: object, members: Members, levels: number, rules: ValueRules, isShared: boolean): Members {
-  let copy = isShared ? { ...members } : undefined
+function membersOf(source: object, members: Members, levels: number, rules: ValueRules): Members {
+  let copy: Members | undefined
   let current = ''
   try {
     for (const key in members) {
@@ -171,14 +172,30 @@ function membersOf(source: object, members: Members, levels: number, rules: Valu
       if (rules.isInput && (key === '__proto__' || key === 'constructor')) checkKey(key, member)
       if (isScalar(member) || !Object.prototype.hasOwnProperty.call(members, key)) continue
 
-      const sent = convert(member, key, levels, rules, isShared)
+      const sent = convert(member, key, levels, rules)
       if (sent !== member) (copy ??= { ...members })[key] = sent
-      if (sent === undefined && isShared) delete copy?.[key]
     }
   } catch (error) {
     throw Refusal.of(error).within(source, current)
   }
   return copy ?? members
+}
+
+/** Does what `JSON.stringify` and `JSON.parse` would do to a converted value, in a fraction of their time. */
+function copyOf(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value === 0 ? 0 : value
+  if (Array.isArray(value)) return value.map(copyOf)
+
+  let copy: Members = {}
+  for (const key of Object.keys(value)) {
+    const member = copyOf((value as Members)[key])
+    if (member === undefined) continue
+
+    // An assignment to this key would replace the prototype.
+    if (key === '__proto__') copy = { ...copy, [key]: member }
+    else copy[key] = member
+  }
+  return copy
 }
 
 /** These are the two ways in which a careless deep merge reaches `Object.prototype`. */

@@ -331,7 +331,7 @@ function received(method: string, value: unknown): unknown {
 }
 
 function copyOf(method: string, value: unknown, rules: ValueRules): unknown {
-  return JSON.parse(JSON.stringify(sendable(value, rules, (problem) => unsendableResult(method, problem))))
+  return sendable(value, rules, (problem) => unsendableResult(method, problem), true)
 }
 
 async function* receivedItems(method: string, items: AsyncIterable<unknown>): AsyncGenerator {

@@ -1,8 +1,10 @@
 /* A burst of connections goes through the shim's listener to the node's, as the calls of a program do. */
 import assert from 'node:assert/strict'
-import { connect } from 'node:net'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { tooManyConnections } from '../../../src/api/services/program-response.ts'
 import { USE_CONNECTIONS_MAX } from '../../../src/runtime/processes/limit-connections.ts'
 import { HeldListeners } from '../../../src/runtime/shim/process/held-listeners.ts'
 import type { ShimEvent } from '../../../src/runtime/shim/protocol.ts'
@@ -46,4 +48,14 @@ test('every connection below the limit is answered, and the others get the refus
 
   assert.deepEqual(counts, { answered: USE_CONNECTIONS_MAX, refused: BEYOND })
   assert.equal(reports, 1)
+})
+
+test('the refusal of a call is an HTTP response that says when to retry', async (t) => {
+  const server = createServer((socket) => socket.once('data', () => socket.end(tooManyConnections())))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => server.close())
+
+  const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, { method: 'POST' })
+  assert.deepEqual([response.status, response.headers.get('retry-after')], [503, '1'])
+  assert.partialDeepStrictEqual(await response.json(), { code: 'P2P_RPC_OVERLOADED', retryable: true })
 })

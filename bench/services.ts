@@ -132,7 +132,7 @@ async function withSides<T>(work: (sides: Sides) => Promise<T>): Promise<T> {
   }
   try {
     const authority = await createTestAuthority('bench')
-    const { entry, sdkUrl, directory } = await runnerBundle()
+    const { entry, loader, sdkUrl, directory } = await runnerBundle()
     const node = async (nodeId: string, services: string[], other?: NodeSetup['other']) => {
       const servicesDirectory = join(root, nodeId, 'services')
       const stateDirectory = join(root, nodeId, 'state')
@@ -141,7 +141,7 @@ async function withSides<T>(work: (sides: Sides) => Promise<T>): Promise<T> {
         const source = join(import.meta.dirname, 'services', service)
         cpSync(source, join(servicesDirectory, service), { recursive: true })
       }
-      const program = { entry, nodeArgs: [], readable: [directory] }
+      const program = { entry, loader, nodeArgs: [], readable: [directory] }
       const material = await authority.issue({ nodeId, cluster: 'bench' })
       const setup: NodeSetup = { nodeId, material, servicesDirectory, stateDirectory, program, sdkUrl }
       return start<NodeFacts>('node-side.ts', { ...setup, ...(other && { other }) })

@@ -327,7 +327,10 @@ async function buildProgram(): Promise<void> {
     }),
     // Built separately because shared chunks contain extra code that every service process would load.
     build({
-      entryPoints: { 'service-host': join(root, 'bin/service-host.ts') },
+      entryPoints: {
+        'service-host': join(root, 'bin/service-host.ts'),
+        'service-loader': join(root, 'bin/service-loader.ts'),
+      },
       chunkNames: 'chunks/host-[name]-[hash]',
       splitting: true,
       ...PROGRAM,

@@ -21,12 +21,18 @@ export function sdkUrl(): string {
 }
 
 /** Returns the entry point of a service's process or thread. */
-export function serviceProcessEntry(): { entry: string; nodeArgs: string[]; readable: string[] } {
+export function serviceProcessEntry(): { entry: string; loader: string; nodeArgs: string[]; readable: string[] } {
   if (!isSource)
-    return { entry: fileURLToPath(new URL('service-host.js', dist)), nodeArgs: [], readable: [fileURLToPath(dist)] }
+    return {
+      entry: fileURLToPath(new URL('service-host.js', dist)),
+      loader: fileURLToPath(new URL('service-loader.js', dist)),
+      nodeArgs: [],
+      readable: [fileURLToPath(dist)],
+    }
   const root = new URL('../../', here)
   return {
     entry: fileURLToPath(new URL('bin/service-host.ts', root)),
+    loader: fileURLToPath(new URL('bin/service-loader.ts', root)),
     nodeArgs: ['--conditions=source'],
     readable: ['bin', 'src', 'node_modules', 'package.json'].map((name) => fileURLToPath(new URL(name, root))),
   }

@@ -43,10 +43,13 @@ export {
   importsOf,
   isModule,
   isRelative,
+  isTypeScriptSource,
   readSource,
   relativeImport,
   sourceFilesOf,
 } from './definition/source-imports.ts'
+export { type FileReference, fileReferences, mayReadOtherFiles, referencedFiles } from './definition/file-references.ts'
+export { configFilesOf, emitOptionsOf, jsxPackageOf, TYPESCRIPT_CONFIG } from './definition/typescript-config.ts'
 export { isBrowserScript, isPlainSite, SITE_PAGE, sourceOfPage } from './definition/plain-site.ts'
 export { credentialIn, type ReadableFile } from './definition/credential-content.ts'
 export { findPrivateData, isBuildFolder, publishingLine } from './definition/private-data.ts'

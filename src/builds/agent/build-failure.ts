@@ -44,10 +44,15 @@ export function buildFailure(
   return [withError(failure, output), fix ?? addonFix(output)].filter(Boolean).join('. ')
 }
 
+/** Returns the package whose native addon did not compile. */
+export function failedAddon(output: readonly string[]): string | undefined {
+  return output.map((line) => /gyp ERR! cwd \S*node_modules\/((?:@[\w.-]+\/)?[\w.-]+)/.exec(line)?.[1]).find(Boolean)
+}
+
 /** Names a native addon that uses parts of V8 which this version of Node.js lacks. */
 function addonFix(output: readonly string[]): string | undefined {
   const find = (pattern: RegExp): string | undefined => output.map((line) => pattern.exec(line)?.[1]).find(Boolean)
-  const name = find(/gyp ERR! cwd \S*node_modules\/((?:@[\w.-]+\/)?[\w.-]+)/)
+  const name = failedAddon(output)
   const version = find(/gyp ERR! node -v v(\d+)/)
   const isOfV8 = output.some((line) => line.includes(' error: ') && /\b(?:v8|Nan)\b|\/(?:nan|v8)[\w-]*\.h:/.test(line))
   if (!name || !version || !isOfV8) return undefined

@@ -25,7 +25,7 @@ import type { EngineBuilds } from './engine/engine-builds.ts'
 import { type BuildJob, STRICT_VERSIONS } from '../contract/build.ts'
 import type { OutputTail } from '../../deploy/output-tail.ts'
 import { pruneCaches, recordOwner, removeCache } from '../build-caches.ts'
-import { buildFailure, STALE_LOCK } from './build-failure.ts'
+import { buildFailure, failedAddon, STALE_LOCK } from './build-failure.ts'
 import { buildImage, repackImage } from './build-image.ts'
 import { javaCacheVariables } from './java-caches.ts'
 import { BOOT_FILE, inputsFile, inputsKey, type PreviousBuildNeeds } from './previous-build.ts'
@@ -269,8 +269,7 @@ function failureText(
       ? '. If the repository contains its vendor folder, set "build: { install: false }" instead'
       : ''
   const install = `${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile${vendored}`
-  const compile =
-    'A package needs a compiler. Run p2p setup for this node again, or install g++, make and python3 on it'
+  const compile = `${failedAddon(lines) ?? 'A package'} needs a compiler. Run p2p setup for this node again, or install g++, make and python3 on it`
   const fix = lines.some((each) => NO_COMPILER.test(each)) ? compile : missing && install
   return fix ? `${withError(failure, lines)}. ${fix}` : buildFailure(failure, lines, [[STALE_LOCK, advice]])
 }

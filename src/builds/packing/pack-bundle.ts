@@ -24,7 +24,9 @@ import { checkWritableFolders, markEmptyFolders } from './program-folders.ts'
 import { completeSettings, type ProjectSettings, withSettings } from './project-settings.ts'
 import { releaseCommandFiles, releaseCommandPackages } from './release-command-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
-import { addShared, usedPackages } from './source-imports.ts'
+import { addConfigs } from './packed-configs.ts'
+import { addShared } from './shared-files.ts'
+import { usedPackages } from './source-imports.ts'
 import { type FolderService, type ReadOptions, readService } from './read-service.ts'
 import { type PackedBundle, packFiles, type SegmentedBundleOptions } from '../../bundles/archive/write-bundle.ts'
 
@@ -253,7 +255,7 @@ async function selectContents(
     // Otherwise every edit of the project's file would restart every service.
     for (const name of PROJECT_FILES) selection.files.delete(name)
   }
-  const notes = [...ignoredNotes(gitIgnored, selection.ignored)]
+  const notes = [...ignoredNotes(gitIgnored, selection.ignored), ...(selection.notes ?? [])]
 
   const reserved = applyReserved(folder, selection, manifest, options.reserved ?? [])
   notes.push(...protectServedFolder(folder, selection, manifest, reserved))
@@ -343,7 +345,7 @@ async function programFiles(
   return selection
 }
 
-/** Selects a service's files, its packages and any files it imports from outside its folder. */
+/** Selects a service's files, its packages and any files that it uses from outside its folder. */
 async function serviceFiles(folder: string, manifest: Manifest, ignored: SelectOptions['ignored']): Promise<Selection> {
   if (manifest.pythonService) return selectFiles(folder, manifest['files'], [], { ignored })
 
@@ -366,7 +368,9 @@ async function serviceFiles(folder: string, manifest: Manifest, ignored: SelectO
   }
   checkInstalled(folder, used)
   checkLocked(folder, selection.packages)
-  addShared(folder, selection.files)
+  const shared = await addShared(folder, selection.files)
+  addConfigs(folder, selection, shared.places)
+  selection.notes = shared.notes
   selection.leftOut.delete('node_modules')
   return selection
 }

@@ -27,6 +27,8 @@ export interface Selection {
   packages: PlacedPackage[]
   /** Those of the `ignored` paths that were packed without being listed in "files". */
   ignored?: string[]
+  /** What the user should know about the files from outside the folder. */
+  notes?: string[]
 }
 
 export interface SelectOptions {

@@ -18,6 +18,8 @@ import type { WriteWatch } from '../writes/write-watch.ts'
 export interface RunnerEntry {
   /** Path of the entry module. */
   entry: string
+  /** Path of the module that installs the service's loader. */
+  loader: string
   /** Options for Node.js. */
   nodeArgs: readonly string[]
   /** Files and directories of P2P Core that a service's process must be able to read. */

@@ -1,4 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs'
+import { pathToFileURL } from 'node:url'
 import { RpcError } from '../../base/errors.ts'
 import type { DriverNeeds, DriverOptions } from './driver-needs.ts'
 import type { LoadRequest } from '../../service/child/child-message.ts'
@@ -51,6 +52,7 @@ export async function prepareLoad(
   const variables = runSpec.isOnlyDescribed
     ? { ...spec.manifest.env, ...spec.env }
     : serviceVariables(spec, { ports, folder, data, volumes, instance, config, secrets, files: {}, uses })
+  const sources = main === undefined ? undefined : await translations.of(spec.folder, main, usesNeighbours(runSpec))
   return {
     type: 'load',
     nodeId: identity.nodeId,
@@ -60,9 +62,7 @@ export async function prepareLoad(
     manifest: { name, renamedFrom, version, description, web },
     site,
     sdkUrl,
-    ...(main === undefined
-      ? { translated: {}, shared: [] }
-      : await translations.of(spec.folder, main, usesNeighbours(runSpec))),
+    modules: sources && { index: sources.index, shared: sources.shared },
     config,
     secrets,
     env: { ...defaultVariables(spec), ...(home && homeVariables(home, undefined)), ...variables },
@@ -72,6 +72,14 @@ export async function prepareLoad(
     stopTimeoutMs,
     ...(runSpec.isOnlyDescribed && { isOnlyDescribed: true }),
   }
+}
+
+/** Returns the options that give a service's loader to its process or thread, and so to the workers and forks that it starts. */
+export function loaderArgs({ program }: DriverOptions, { modules, sdkUrl }: LoadRequest): string[] {
+  if (!modules) return []
+
+  const query = new URLSearchParams({ index: modules.index, sdk: sdkUrl }).toString()
+  return [`--import=${pathToFileURL(program.loader).href}?${query}`]
 }
 
 /** Returns what a service's process may access, apart from the program that runs it. */

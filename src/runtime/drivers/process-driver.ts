@@ -13,7 +13,7 @@ import { ChildChannel } from '../../service/child/child-channel.ts'
 import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } from './child-run.ts'
 import type { LoadRequest } from '../../service/child/child-message.ts'
 import { packageFolders } from './package-folders.ts'
-import { childConfinement, prepareLoad } from './prepare-load.ts'
+import { childConfinement, loaderArgs, prepareLoad } from './prepare-load.ts'
 import { type Driver, type RunEvents, type RunSpec, type InstanceRun, usesNeighbours } from './instance-run.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
@@ -67,7 +67,7 @@ export class ProcessDriver implements Driver {
     const certificates = await writeTrustedCertificates(stateDirectory, uses, process.env[TRUST_VARIABLE])
     const elsewhere = [
       ...(certificates === undefined ? [] : [certificates]),
-      ...(usesNeighbours(runSpec) ? [...load.shared, ...(await packageFolders(load.folder))] : []),
+      ...(usesNeighbours(runSpec) ? [...(load.modules?.shared ?? []), ...(await packageFolders(load.folder))] : []),
       ...(earlier === undefined ? [] : [earlier]),
     ]
     const confinement: Confinement = {
@@ -75,7 +75,7 @@ export class ProcessDriver implements Driver {
       program: [
         ...program.readable,
         process.execPath,
-        ...new Set(Object.values(load.translated).map((path) => dirname(path))),
+        ...(load.modules ? [dirname(load.modules.index)] : []),
         ...elsewhere,
       ],
       libraries: ownNodeFiles(),
@@ -84,6 +84,7 @@ export class ProcessDriver implements Driver {
     const heapMb = memoryMb === undefined ? undefined : Math.max(8, Math.floor(memoryMb * HEAP_SHARE))
     const nodeArgs = [
       ...program.nodeArgs,
+      ...loaderArgs(this.#options, load),
       ...(heapMb === undefined ? [] : [`--max-old-space-size=${heapMb}`]),
       ...(spec.inspectPort === undefined ? [] : inspectorArgs(spec.inspectPort)),
       program.entry,

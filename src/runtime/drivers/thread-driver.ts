@@ -8,7 +8,8 @@ import { type ChildHandlers, type ChildLauncher, ChildRun, type LaunchedChild } 
 import { readLines } from '../processes/output/output-lines.ts'
 import { portPipe, readPort } from '../../service/child/port-pipe.ts'
 import { portStream } from '../../service/child/port-stream.ts'
-import { prepareLoad } from './prepare-load.ts'
+import type { LoadRequest } from '../../service/child/child-message.ts'
+import { loaderArgs, prepareLoad } from './prepare-load.ts'
 import type { Driver, RunEvents, RunSpec, InstanceRun } from './instance-run.ts'
 import type { RunExit } from '../supervision/run-exit.ts'
 import type { ServiceLog } from '../processes/output/service-log.ts'
@@ -27,12 +28,12 @@ export class ThreadDriver implements Driver {
   start(runSpec: RunSpec, events: RunEvents): InstanceRun {
     const launcher: ChildLauncher = {
       prepare: () => prepareLoad(this.#needs, this.#options, this.#needs.translations, runSpec),
-      launch: (_load, log, handlers) => this.#launch(runSpec, log, handlers),
+      launch: (load, log, handlers) => this.#launch(runSpec, load, log, handlers),
     }
     return new ChildRun(this.#needs, launcher, runSpec, events)
   }
 
-  #launch({ id, spec, mask }: RunSpec, log: ServiceLog, handlers: ChildHandlers): LaunchedChild {
+  #launch({ id, spec, mask }: RunSpec, load: LoadRequest, log: ServiceLog, handlers: ChildHandlers): LaunchedChild {
     const { clock } = this.#needs
     const { memoryMb } = spec.manifest.limits ?? {}
     const web = new MessageChannel()
@@ -42,7 +43,7 @@ export class ThreadDriver implements Driver {
       workerData: { web: web.port2 },
       transferList: [web.port2],
       env: childEnvironment(process.env),
-      execArgv: [...this.#options.program.nodeArgs],
+      execArgv: [...this.#options.program.nodeArgs, ...loaderArgs(this.#options, load)],
       stdout: true,
       stderr: true,
       ...(memoryMb !== undefined && { resourceLimits: { maxOldGenerationSizeMb: memoryMb } }),

@@ -1,26 +1,37 @@
 import { createHash } from 'node:crypto'
-import { realpathSync } from 'node:fs'
+import { realpathSync, statSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, join, sep } from 'node:path'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { Files } from '../../base/files.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { isCredentialName } from '../../base/secrets/credential-name.ts'
+import { isWithin } from '../../base/system/is-within.ts'
+import { tryOr } from '../../base/try-or.ts'
+import type { LoaderIndex } from '../../service/child/child-message.ts'
 import { VERSION } from '../../base/version.ts'
 import { messageWithLocation } from '../../service/definition/module-loader.ts'
-import { isModule, readSource, sharedImports, typeScriptPackages } from '../../service/definition/source-imports.ts'
+import {
+  isModule,
+  readSource,
+  sharedImports,
+  sharedReads,
+  typeScriptPackages,
+} from '../../service/definition/source-imports.ts'
 import { configFor, stopEsbuild, needsTranspiling, transpile } from '../../service/definition/transpile.ts'
 import { replaceFile } from '../../platform/os/index.ts'
 
 /** Maximum number of files to transpile. A larger service needs a build step. */
 const MODULES_MAX = 2_000
 
-export interface SourceFiles {
-  /** Maps each source file to its transpiled file. */
-  translated: Readonly<Record<string, string>>
-  /** Imported files that are outside the service's directory. */
-  shared: readonly string[]
+export interface SourceFiles extends LoaderIndex {
+  /** The file that holds the rest. It is in the same directory as the transpiled files. */
+  index: string
 }
+
+/** A run that may use files outside its folder has its own index, because its methods may be listed at the same time. */
+const INDEXES = { own: 'index.json', shared: 'index-shared.json' }
 
 /**
  * Maximum search depth. The limit exceeds the depth of any realistic source tree, but stops the recursion if a directory is mounted inside
@@ -48,7 +59,7 @@ export class TranspileCache {
 
   /**
    * Transpiles the files in a directory. Directories are processed one at a time, so instances that start together share the result.
-   * @param withShared whether to include imported files outside the directory
+   * @param withShared whether to include the files outside the directory that its modules import or read
    * @throws {RpcError} P2P_SERVICE_LOAD_FAILED with line and column if `main` cannot be parsed
    */
   of(folder: string, main: string, withShared: boolean): Promise<SourceFiles> {
@@ -74,10 +85,11 @@ export class TranspileCache {
     const paths = await filesBelow(root, { isWanted: isModule, max: MODULES_MAX })
     for (const path of paths) {
       const source = readSource(path)
-      for (const other of withShared ? sharedImports(root, path, source) : []) {
+      const read = withShared ? sharedReads(root, path, source).filter((each) => this.#mayBeShown(each)) : []
+      for (const other of withShared ? [...sharedImports(root, path, source), ...read] : []) {
         if (shared.has(other) || paths.length >= MODULES_MAX) continue
         shared.add(other)
-        paths.push(other)
+        if (isModule(other) && statSync(other).isFile()) paths.push(other)
       }
       for (const folder of typeScriptPackages(path, source)) {
         if (packages.has(folder)) continue
@@ -90,8 +102,21 @@ export class TranspileCache {
         translated[path] = result
       }
     }
-    await this.#removeStale(directory, new Set(Object.values(translated).map((path) => basename(path))))
-    return { translated, shared: [...shared] }
+
+    const sources = { folder: root, translated, shared: [...shared] }
+    const index = join(directory, withShared ? INDEXES.shared : INDEXES.own)
+    await this.#files.makeDirectory(directory)
+    await replaceFile(this.#files, index, utf8(JSON.stringify(sources)), { isSynced: false })
+    const names = Object.values(translated).map((path) => basename(path))
+    await this.#removeStale(directory, new Set([...names, ...Object.values(INDEXES)]))
+    return { ...sources, index }
+  }
+
+  /** A path in the code is no grant for the node's own files, nor for those that a deploy would not pack. */
+  #mayBeShown(path: string): boolean {
+    const isLink = tryOr(() => realpathSync(path) !== path, true)
+    const isOfNode = isWithin(path, dirname(dirname(this.#directory))) || isWithin(this.#directory, path)
+    return !isLink && !isOfNode && !path.split(sep).some(isCredentialName)
   }
 
   /** @returns false if the file cannot be parsed, which is harmless if nothing imports it */

@@ -29,10 +29,8 @@ export interface LoadRequest {
   site: SiteOptions | undefined
   /** Module that `p2p-core/service` resolves to. */
   sdkUrl: string
-  /** Maps each source file that Node.js cannot run directly to its transpiled file. */
-  translated: Readonly<Record<string, string>>
-  /** Files outside `folder` that belong to the service, because its source files import them. */
-  shared: readonly string[]
+  /** The file with the {@link LoaderIndex}, and the paths outside `folder` that the modules import or read. Absent without `main`. */
+  modules?: { index: string; shared: readonly string[] } | undefined
   config: Readonly<Record<string, unknown>>
   secrets: Readonly<Record<string, string>>
   /** Added to `process.env` before the code loads. Node.js has started by then, so these variables cannot weaken its permission model. */
@@ -42,6 +40,15 @@ export interface LoadRequest {
   callTimeoutMs: number
   startTimeoutMs: number
   stopTimeoutMs: number
+}
+
+/** What a thread needs to import a service's modules. It is in a file, so that workers and forks can read it too. */
+export interface LoaderIndex {
+  folder: string
+  /** Maps each source file that Node.js cannot run directly to its transpiled file. */
+  translated: Readonly<Record<string, string>>
+  /** Files and folders outside `folder` that belong to the service, because its modules import or read them. */
+  shared: readonly string[]
 }
 
 /** Replaces the settings. The response repeats `number`, so that it can be matched to this request. */

@@ -36,6 +36,13 @@ export class ModuleLoader {
    * @throws any error that the module throws
    */
   async load(main: string, folder: string): Promise<Record<string, unknown>> {
+    this.add(folder)
+    return (await import(this.#ofThisLoad(pathToFileURL(realpathSync(main)).href))) as Record<string, unknown>
+  }
+
+  /** Treats the files in a directory as a service's own. @param shared files outside it that belong to the service too */
+  add(folder: string, shared: readonly string[] = []): void {
+    for (const path of shared) this.#shared.add(pathToFileURL(path).href)
     // Node.js resolves symbolic links before it builds a module's URL.
     const folderUrl = `${pathToFileURL(realpathSync(folder)).href}/`
     const load = (this.#folders.get(folderUrl) ?? 0) + 1
@@ -55,7 +62,6 @@ export class ModuleLoader {
         return source === undefined ? loadPackage(url, context, next) : { format: 'module', source, shortCircuit: true }
       },
     })
-    return (await import(this.#ofThisLoad(pathToFileURL(realpathSync(main)).href))) as Record<string, unknown>
   }
 
   close(): void {

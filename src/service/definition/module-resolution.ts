@@ -15,7 +15,7 @@ import { importedFile, isRelative } from './source-imports.ts'
  * left alone. All other imports are resolved the way editors and build tools resolve them.
  */
 
-const TYPESCRIPT = /\.m?ts(\?|$)/
+const TYPESCRIPT = /\.(m?ts|tsx)(\?|$)/
 /**
  * Error codes that count as "not found". Access errors are included, because a service gets an access error for any path outside its
  * permissions, whether or not the file exists.
@@ -111,12 +111,19 @@ function resolveFile(
   } catch (error) {
     const { parentURL } = context
     const isMissing = NOT_FOUND.has((error as NodeJS.ErrnoException).code ?? '')
-    const isSource = isOwn || TYPESCRIPT.test(parentURL ?? '')
-    if (!isMissing || !isSource || !parentURL?.startsWith('file:') || !isRelative(specifier)) throw error
-    const found = importedFile(specifier, fileURLToPath(parentURL))
+    const found = isMissing ? sourceFileOf(specifier, parentURL, isOwn) : undefined
     if (found === undefined) throw error
     return next(pathToFileURL(found).href, context)
   }
+}
+
+function sourceFileOf(specifier: string, parentURL: string | undefined, isOwn: boolean): string | undefined {
+  // The script of a worker or fork may be named as it would be after compiling.
+  if (specifier.startsWith('file:')) return importedFile(fileURLToPath(specifier), fileURLToPath(specifier))
+
+  const isSource = isOwn || TYPESCRIPT.test(parentURL ?? '')
+  const isLocal = isSource && parentURL?.startsWith('file:') && isRelative(specifier)
+  return isLocal ? importedFile(specifier, fileURLToPath(parentURL as string)) : undefined
 }
 
 function isCommonJs({ format, url }: ResolveFnOutput): boolean {

@@ -2,6 +2,9 @@ import { readFileSync, realpathSync, statSync } from 'node:fs'
 import { findPackageJSON, isBuiltin } from 'node:module'
 import { dirname, relative, resolve, sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { isWithin } from '../../base/system/is-within.ts'
+import { tryOr } from '../../base/try-or.ts'
+import { fileReferences, referencedFiles } from './file-references.ts'
 import { aliasedPaths } from './typescript-config.ts'
 
 /* Finds the imports in a service's source files without running them. */
@@ -33,22 +36,35 @@ export function isModule(path: string): boolean {
   return TYPESCRIPT.test(path) || /\.m?js$/.test(path)
 }
 
+/** Whether a tsconfig.json applies to a file of that name. */
+export function isTypeScriptSource(path: string): boolean {
+  return TYPESCRIPT.test(path)
+}
+
 /** Reads a source file and replaces tsconfig.json path aliases, which Node.js does not support, with relative paths. */
 export function readSource(path: string): string {
   let source = readFileSync(path, 'utf8')
   if (!TYPESCRIPT.test(path)) return source
   for (const { specifier, index } of importsOf(source).reverse()) {
-    const file = isRelative(specifier) || isBuiltin(specifier) ? undefined : firstFile(aliasedPaths(specifier, path))
+    const file = isRelative(specifier) || isBuiltin(specifier) ? undefined : aliasedFile(specifier, path)
     if (file === undefined) continue
     source = source.slice(0, index) + relativeImport(path, file) + source.slice(index + specifier.length)
   }
   return source
 }
 
+function aliasedFile(specifier: string, parent: string): string | undefined {
+  const { aliased, belowBase } = aliasedPaths(specifier, parent)
+  const file = firstFile(aliased) ?? firstFile(belowBase)
+  // A file such as redis.ts may import the package of the same name.
+  const isPackage = (): boolean => tryOr(() => findPackageJSON(specifier, pathToFileURL(parent)) !== undefined, false)
+  return file !== undefined && firstFile(aliased) === undefined && isPackage() ? undefined : file
+}
+
 /** Returns the relative specifier for importing the file `to` from the file `from`. */
 export function relativeImport(from: string, to: string): string {
   const path = relative(dirname(from), to).split(sep).join('/')
-  return path.startsWith('.') ? path : `./${path}`
+  return isRelative(path) ? path : `./${path}`
 }
 
 /** Lists a source file's runtime imports. */
@@ -65,14 +81,20 @@ export function importsOf(source: string): SourceImport[] {
 /**
  * Returns `main` and all source files that it imports directly or indirectly. Follows only literal specifiers, and does not look inside
  * packages.
+ * @param withScripts whether to include the modules that are named by their path, such as the scripts of workers
  */
-export function sourceFilesOf(main: string): Set<string> {
+export function sourceFilesOf(main: string, withScripts = true): Set<string> {
   const files = new Set([main])
   for (const file of files) {
-    for (const { specifier } of importsOf(readSource(file))) {
-      const found = isRelative(specifier) ? importedFile(specifier, file) : undefined
-      if (found !== undefined && isModule(found)) files.add(found)
-    }
+    const source = readSource(file)
+    const imported = importsOf(source).map(({ specifier }) =>
+      isRelative(specifier) ? importedFile(specifier, file) : undefined,
+    )
+    const scripts = (withScripts ? fileReferences(file, source, dirname(main)) : [])
+      .filter(({ path, pattern }) => isModule(pattern ?? path))
+      .flatMap((reference) => referencedFiles(reference, dirname(main)))
+    for (const found of [...imported, ...scripts])
+      if (found !== undefined && isModule(found) && isFile(found)) files.add(found)
   }
   return files
 }
@@ -85,6 +107,15 @@ export function sharedImports(folder: string, path: string, source: string): str
     .filter((specifier) => isRelative(specifier) && isOutside(resolve(dirname(path), specifier)))
     .map((specifier) => importedFile(specifier, path))
     .filter((file) => file !== undefined && isOutside(file)) as string[]
+}
+
+/** Finds the files and folders outside `folder` that a source file reads. A folder is followed by its modules. */
+export function sharedReads(folder: string, path: string, source: string): string[] {
+  return fileReferences(path, source, folder).flatMap((reference) => {
+    const files = isWithin(reference.path, folder) ? [] : referencedFiles(reference, folder)
+    const isFolder = files.some((file) => file.startsWith(reference.path + sep)) && !isWithin(folder, reference.path)
+    return isFolder ? [reference.path, ...files.filter(isModule)] : files
+  })
 }
 
 /** Resolves a relative import to a file. `./money` and `./money.js` resolve to `money.ts` if there is no exact match. */
@@ -107,6 +138,18 @@ export function typeScriptPackages(path: string, source: string): string[] {
       return []
     }
   })
+}
+
+/** Whether an import leads to code, and not only to type declarations. */
+export function isRunnable(specifier: string, parent: string): boolean {
+  if (isBuiltin(specifier) || specifier.startsWith('#')) return true
+  if (isRelative(specifier)) return importedFile(specifier, parent) !== undefined
+
+  return tryOr(() => {
+    const found = findPackageJSON(specifier, pathToFileURL(parent)) as string
+    const { exports, main } = JSON.parse(readFileSync(found, 'utf8')) as { exports?: unknown; main?: unknown }
+    return entriesOf(exports ?? main).some((entry) => entry !== '') || isFile(resolve(found, '../index.js'))
+  }, false)
 }
 
 function isTypeScript(packageJson: string): boolean {

@@ -2,8 +2,9 @@ import { readFileSync } from 'node:fs'
 import { createRequire, setSourceMapsSupport } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import type * as Esbuild from 'esbuild'
+import { withDecoratorMetadata } from './decorator-metadata.ts'
 import { isModule, readSource } from './source-imports.ts'
-import { legacyDecorators } from './typescript-config.ts'
+import { emitOptionsOf, runnableOptions } from './typescript-config.ts'
 
 const TYPESCRIPT = /\.(m?ts|tsx|jsx)$/
 const JAVASCRIPT = /\.m?js$/
@@ -33,7 +34,7 @@ export function transpiledSource(url: string): string | undefined {
   const source = readSource(path)
   if (!needsTranspiling(path, source)) return undefined
   showSourceLines()
-  return loadEsbuild().transformSync(source, optionsFor(path)).code
+  return loadEsbuild().transformSync(withMetadata(path, source), optionsFor(path)).code
 }
 
 /**
@@ -41,7 +42,7 @@ export function transpiledSource(url: string): string | undefined {
  * @throws an esbuild error, whose `errors` contain the location, if the TypeScript or JavaScript cannot be parsed
  */
 export async function transpile(path: string, source: string): Promise<string> {
-  return (await loadEsbuild().transform(source, optionsFor(path))).code
+  return (await loadEsbuild().transform(withMetadata(path, source), optionsFor(path))).code
 }
 
 /** Stops esbuild's child process; the next call of `transpile` starts another one. */
@@ -69,10 +70,15 @@ function loadEsbuild(): typeof Esbuild {
   return esbuild
 }
 
-/** Only the decorator settings of tsconfig.json are used. JavaScript always gets standard decorators. */
+/** Returns the tsconfig.json for esbuild. JavaScript has none, and so always gets standard decorators. */
 export function configFor(path: string): string {
-  const compilerOptions = TYPESCRIPT.test(path) ? legacyDecorators(path) : undefined
-  return JSON.stringify(compilerOptions ? { compilerOptions } : {})
+  return JSON.stringify(TYPESCRIPT.test(path) ? { compilerOptions: runnableOptions(emitOptionsOf(path)) } : {})
+}
+
+function withMetadata(path: string, source: string): string {
+  const options = TYPESCRIPT.test(path) ? emitOptionsOf(path) : {}
+  if (options.emitDecoratorMetadata !== true || options.experimentalDecorators !== true) return source
+  return withDecoratorMetadata(path, source, (options.strictNullChecks ?? options.strict) === true)
 }
 
 function optionsFor(path: string): Esbuild.TransformOptions {

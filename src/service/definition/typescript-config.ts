@@ -1,110 +1,146 @@
-import { existsSync, readFileSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { readFileSync, realpathSync, statSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, isAbsolute, join, resolve } from 'node:path'
 import { blankJsonComments } from '../../base/text/json-comments.ts'
+import { tryOr } from '../../base/try-or.ts'
 
-const CONFIG = 'tsconfig.json'
+export const TYPESCRIPT_CONFIG = 'tsconfig.json'
 
-interface Config {
-  extends?: string | string[]
-  compilerOptions?: CompilerOptions
+/** The options that change what a module does. The module format is not among them: a service's TypeScript files are ES modules. */
+const EMIT_OPTIONS = [
+  'emitDecoratorMetadata',
+  'experimentalDecorators',
+  'importsNotUsedAsValues',
+  'jsx',
+  'jsxFactory',
+  'jsxFragmentFactory',
+  'jsxImportSource',
+  'preserveValueImports',
+  'strict',
+  'strictNullChecks',
+  'target',
+  'useDefineForClassFields',
+  'verbatimModuleSyntax',
+] as const
+
+export type EmitOptions = { [Name in (typeof EMIT_OPTIONS)[number]]?: string | boolean }
+
+export interface TypeScriptConfig {
+  extends?: unknown
+  compilerOptions?: EmitOptions & { baseUrl?: string; paths?: Record<string, string[]> }
 }
 
-interface CompilerOptions extends DecoratorOptions {
-  baseUrl?: string
-  paths?: Record<string, string[]>
+interface ConfigFile {
+  path: string
+  config: TypeScriptConfig
 }
 
-/** Options that control how decorators and decorated fields are compiled. */
-export interface DecoratorOptions {
-  experimentalDecorators?: boolean
-  useDefineForClassFields?: boolean
-  target?: string
+/** Returns the options of the tsconfig.json that applies to a source file, including those that it inherits. */
+export function emitOptionsOf(source: string): EmitOptions {
+  const files = configFilesOf(source)
+  const entries = EMIT_OPTIONS.map((name) => [name, settingIn(files, name)?.value] as const)
+  return Object.fromEntries(entries.filter(([, value]) => typeof value === 'string' || typeof value === 'boolean'))
 }
 
-interface Aliases {
-  /** Directory that the alias paths are relative to. */
-  start: string
-  paths: Readonly<Record<string, readonly string[]>>
+/** Returns the package that the JSX in a source file imports implicitly, if any. */
+export function jsxPackageOf(source: string): string | undefined {
+  if (!source.endsWith('x')) return undefined
+
+  const { jsx, jsxImportSource = 'react' } = runnableOptions(emitOptionsOf(source))
+  return String(jsx).startsWith('react-jsx') ? String(jsxImportSource) : undefined
 }
 
-/** Resolves an alias such as `@/money` using `paths` in the nearest tsconfig.json. The best match comes first. */
-export function aliasedPaths(specifier: string, parent: string): string[] {
-  const aliases = aliasesFor(dirname(parent))
-  if (!aliases) return []
-  const fitting = Object.entries(aliases.paths).flatMap(([pattern, targets]) => {
+/** Node.js cannot run JSX, so the options that leave it to a bundler get what bundlers do. */
+export function runnableOptions(options: EmitOptions): EmitOptions {
+  const jsx = options.jsx?.toString().toLowerCase()
+  if (jsx === undefined) return options.jsxImportSource === undefined ? options : { ...options, jsx: 'react-jsx' }
+  if (jsx !== 'preserve' && jsx !== 'react-native') return { ...options, jsx }
+  return { ...options, jsx: options.jsxFactory === undefined ? 'react-jsx' : 'react' }
+}
+
+/**
+ * Resolves a specifier such as `@/money` with the tsconfig.json that applies to a source file.
+ * @returns the candidates that `paths` gives, best first, and the one below `baseUrl`
+ */
+export function aliasedPaths(specifier: string, source: string): { aliased: string[]; belowBase: string[] } {
+  const files = configFilesOf(source)
+  const pathIn = (folder: string, path: string): string =>
+    resolve(
+      folder,
+      path.replace(/^\$\{configDir\}/, () => dirname(files[0]?.path ?? '')),
+    )
+  const baseUrl = settingIn(files, 'baseUrl')
+  const base = baseUrl && pathIn(baseUrl.folder, baseUrl.value)
+  const paths = settingIn(files, 'paths')
+
+  const fitting = Object.entries(paths?.value ?? {}).flatMap(([pattern, targets]) => {
     const [before = '', after] = pattern.split('*')
     const isFitting = after === undefined ? specifier === pattern : isBetween(specifier, before, after)
     const part = specifier.slice(before.length, specifier.length - (after ?? '').length)
     return isFitting ? [{ length: before.length, paths: targets.map((target) => target.replace('*', () => part)) }] : []
   })
   fitting.sort((a, b) => b.length - a.length)
-  return (fitting[0]?.paths ?? []).map((path) => resolve(aliases.start, path))
-}
 
-/**
- * Returns the decorator options if the nearest tsconfig.json enables legacy decorators, or undefined otherwise. Libraries such as TypeORM,
- * class-validator and Inversify require legacy decorators.
- */
-export function legacyDecorators(path: string): DecoratorOptions | undefined {
-  const config = nearestConfig(dirname(path))
-  if (config === undefined) return undefined
-  const optionOf = <Name extends keyof DecoratorOptions>(name: Name): DecoratorOptions[Name] =>
-    firstIn(config, ({ compilerOptions }) => compilerOptions?.[name])
-  if (optionOf('experimentalDecorators') !== true) return undefined
-  const useDefineForClassFields = optionOf('useDefineForClassFields')
-  const target = optionOf('target')
-  return {
-    experimentalDecorators: true,
-    ...(useDefineForClassFields !== undefined && { useDefineForClassFields }),
-    ...(target !== undefined && { target }),
-  }
+  const aliased = (fitting[0]?.paths ?? []).map((path) => pathIn(base ?? paths?.folder ?? '', path))
+  return { aliased, belowBase: base === undefined ? [] : [resolve(base, specifier)] }
 }
 
 function isBetween(text: string, before: string, after: string): boolean {
   return text.length >= before.length + after.length && text.startsWith(before) && text.endsWith(after)
 }
 
-function aliasesFor(folder: string): Aliases | undefined {
-  const config = nearestConfig(folder)
-  if (config === undefined) return undefined
-  return firstIn(config, ({ compilerOptions: { paths, baseUrl = '.' } = {} }, path) =>
-    paths ? { start: resolve(dirname(path), baseUrl), paths } : undefined,
-  )
+/** Returns the nearest tsconfig.json above a source file, followed by the files that it extends, in order of precedence. */
+export function configFilesOf(source: string): ConfigFile[] {
+  const files: ConfigFile[] = []
+  const add = (path: string | undefined): void => {
+    if (path === undefined || files.some((file) => file.path === path)) return
+
+    const config = readConfig(path)
+    files.push({ path, config })
+    for (const base of [config.extends].flat().reverse()) if (typeof base === 'string') add(extendedFile(base, path))
+  }
+  add(nearestConfig(dirname(source)))
+  return files
+}
+
+type Options = NonNullable<TypeScriptConfig['compilerOptions']>
+
+/** @returns the value, and the folder of the file that sets it. A `null` resets an inherited value. */
+function settingIn<Name extends keyof Options>(
+  files: readonly ConfigFile[],
+  name: Name,
+): { value: NonNullable<Options[Name]>; folder: string } | undefined {
+  const file = files.find(({ config }) => config.compilerOptions?.[name] !== undefined)
+  const value = file?.config.compilerOptions?.[name] ?? undefined
+  return file && value !== undefined ? { value, folder: dirname(file.path) } : undefined
 }
 
 function nearestConfig(folder: string): string | undefined {
   for (let at = folder; ; at = dirname(at)) {
-    const path = join(at, CONFIG)
-    if (existsSync(path)) return path
+    const path = join(at, TYPESCRIPT_CONFIG)
+    if (isFile(path)) return path
     if (at === dirname(at)) return undefined
   }
 }
 
-/** Finds a setting in a config file or in the files that it extends. Later `extends` entries take precedence. */
-function firstIn<Setting>(
-  path: string,
-  find: (config: Config, path: string) => Setting | undefined,
-  seen: Set<string> = new Set(),
-): Setting | undefined {
-  if (seen.has(path)) return undefined
-  seen.add(path)
-  const config = readConfig(path)
-  const own = find(config, path)
-  if (own !== undefined) return own
-  for (const base of [config.extends ?? []].flat().reverse()) {
-    if (!base.startsWith('.')) continue
-    const named = resolve(dirname(path), base)
-    const found = firstIn(existsSync(named) ? named : `${named}.json`, find, seen)
-    if (found !== undefined) return found
-  }
-  return undefined
+/** Resolves an entry of `extends`, which is a path, a package such as `@tsconfig/node24`, or a file in a package. */
+function extendedFile(name: string, from: string): string | undefined {
+  const spellings = [name, `${name}.json`]
+  if (name.startsWith('.') || isAbsolute(name))
+    return spellings.map((each) => resolve(dirname(from), each)).find(isFile)
+
+  const require = createRequire(realpathSync(from))
+  return [...spellings, `${name}/${TYPESCRIPT_CONFIG}`]
+    .map((each) => tryOr(() => require.resolve(each), ''))
+    .find((path) => path.endsWith('.json'))
+}
+
+function isFile(path: string): boolean {
+  return tryOr(() => statSync(path, { throwIfNoEntry: false })?.isFile() === true, false)
 }
 
 /** Treats an unreadable config file as empty, because the user's editor already reports that error. */
-function readConfig(path: string): Config {
-  try {
-    return JSON.parse(blankJsonComments(readFileSync(path, 'utf8'))) as Config
-  } catch {
-    return {}
-  }
+function readConfig(path: string): TypeScriptConfig {
+  const text = (): string => new TextDecoder().decode(readFileSync(path))
+  return tryOr(() => (JSON.parse(blankJsonComments(text())) as TypeScriptConfig | null) ?? {}, {})
 }

@@ -145,6 +145,30 @@ describe('on Linux, with or without a sandbox', { skip: process.platform !== 'li
     assert.deepEqual(await node.call('guest/visit'), ['xxx', 'x'])
   })
 
+  test('a package that cannot work in a service is named, with the fix', async (t) => {
+    const packages = {
+      writer: "require('fs').mkdirSync(__dirname + '/cache', { recursive: true })",
+      uploader: "require('fs').writeFileSync('upload', '')",
+      foreign: "require('./addon.node')",
+      unbuilt: "require('./build/Release/addon.node')",
+    }
+    const node = await startServices(t, {})
+    const failureOf = async (name: keyof typeof packages): Promise<string> => {
+      node.write({
+        [`../${name}/main.ts`]: `import '@acme/${name}'\n${service(name, '')}`,
+        [`../${name}/node_modules/@acme/${name}/index.js`]: packages[name],
+        [`../${name}/node_modules/@acme/${name}/addon.node`]: 'MZ'.padEnd(4_096),
+      })
+      const spec = node.spec(`../${name}`, { name, permissions: { ...NONE, childProcess: !bwrap } })
+      return node.manager.host.deploy(spec).then(() => 'it started', String)
+    }
+
+    assert.match(await failureOf('writer'), /The package @acme\/writer writes to \S+\/cache, .*os\.tmpdir\(\)/)
+    assert.match(await failureOf('uploader'), /The package @acme\/uploader writes to \S*upload, .*dataDirectory/)
+    assert.match(await failureOf('foreign'), /add-on of @acme\/foreign was not built for this node .*"build: true"/)
+    assert.match(await failureOf('unbuilt'), /add-on of @acme\/unbuilt has not been built.*compiler/)
+  })
+
   test("a TypeScript service cannot read its neighbours' compiled code", async (t) => {
     const read = `read: method({ description: 'x', public: true, params: z.object({ path: z.string() }), handler: async ({ path }) => {
       try { return (await import('node:fs')).readFileSync(path).length > 0 } catch { return false }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, globSync, readFileSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
@@ -286,12 +286,12 @@ describe('a service in a separate process', () => {
     await assert.rejects(node.call('typed/fail'))
     assert.match(JSON.stringify(node.log.findLast(({ message }) => message === 'Method failed')?.fields), /main\.ts:9/)
     const kept = join(node.state, 'services/.translated')
-    const files = readdirSync(kept).flatMap((name) => readdirSync(join(kept, name)))
+    const files = globSync('*/*.mjs', { cwd: kept })
     assert.equal(files.length, 2)
     node.write({ 'typed/lib/add.ts': 'export const add = (a: number, b: number): number => a * b' })
     await node.manager.host.restart('typed')
     assert.equal(await node.call('typed/sum'), 2)
-    const after = readdirSync(kept).flatMap((name) => readdirSync(join(kept, name)))
+    const after = globSync('*/*.mjs', { cwd: kept })
     assert.equal(after.length, 2)
     assert.equal(after.filter((name) => files.includes(name)).length, 1)
   })

@@ -9,6 +9,7 @@ const root = resolve(import.meta.dirname, '../../..')
 /** The service runner, bundled from the current sources as in a release. Unbundled, it would start five times more slowly. */
 export interface RunnerBundle {
   entry: string
+  loader: string
   sdkUrl: string
   directory: string
 }
@@ -28,6 +29,7 @@ async function makeBundle(): Promise<RunnerBundle> {
     entryPoints: {
       service: join(root, 'src/service/sdk/index.ts'),
       'service-host': join(root, 'bin/service-host.ts'),
+      'service-loader': join(root, 'bin/service-loader.ts'),
     },
     outdir: directory,
     outExtension: { '.js': '.mjs' },
@@ -45,6 +47,7 @@ async function makeBundle(): Promise<RunnerBundle> {
   })
   return {
     entry: join(directory, 'service-host.mjs'),
+    loader: join(directory, 'service-loader.mjs'),
     sdkUrl: pathToFileURL(join(directory, 'service.mjs')).href,
     directory,
   }

@@ -80,7 +80,7 @@ export async function startServices(
       },
     ],
   })
-  const { entry, sdkUrl, directory: program } = await runnerBundle()
+  const { entry, loader, sdkUrl, directory: program } = await runnerBundle()
   const identity = { cluster: 'test', role: 'worker', nodeId: 'n1' } as const
   const membership = new StubMembership('n1')
   const manager = new ServiceManager(
@@ -103,7 +103,7 @@ export async function startServices(
       identity,
       servicesDirectory: directory,
       sdkUrl,
-      outside: { program: { entry, nodeArgs: [], readable: [program] }, stateDirectory: state },
+      outside: { program: { entry, loader, nodeArgs: [], readable: [program] }, stateDirectory: state },
       ...rest,
     },
   )

@@ -72,6 +72,59 @@ async function deployed(t: TestContext, folder: string): Promise<PackedBundle & 
   return { ...result, folder: unpacked.folder, paths: result.manifest.files.map(({ path }) => path) }
 }
 
+test('packs the files that modules read outside the folder, except private ones, which it names', async (t) => {
+  const top = await realpath(temporaryDirectory(t))
+  const reads = (...paths: string[]): string => paths.map((path) => `new URL('${path}', import.meta.url)\n`).join('')
+  await writeFolder(top, {
+    '.gitignore': 'dump.sql\nvault/\n',
+    'app/manifest.json': MANIFEST,
+    'app/main.ts': `import '../shared/mail.ts'\nimport '../shared/any.ts'\n${reads('../.env', '../vault/token.txt', '..')}`,
+    'shared/mail.ts': reads('./templates/', './link.txt', './absent.txt'),
+    'shared/any.ts': 'export const pathOf = (name: string) => new URL(name, import.meta.url)',
+    'shared/unused.txt': 'private',
+    'shared/templates/welcome.html': 'Welcome',
+    'shared/templates/dump.sql': 'private',
+    'shared/templates/id_rsa': 'private',
+    'vault/token.txt': 'private',
+    '.env': 'KEY=private',
+  })
+  await symlink(join(top, 'shared/unused.txt'), join(top, 'shared/link.txt'))
+  await run('git', ['init', '-q'], { cwd: top })
+
+  const { paths, notes = [] } = await deployed(t, join(top, 'app'))
+  const shared = ['any.ts', 'mail.ts', 'templates/welcome.html'].map((name) => `_shared/shared/${name}`)
+  assert.deepEqual(paths, [...shared, 'main.ts', 'manifest.json'])
+
+  const warnings = notes.filter((note) => note.startsWith('Warning')).join('\n')
+  for (const name of ['../.env', 'token.txt', 'dump.sql', 'id_rsa', 'link.txt', 'any.ts'])
+    assert.ok(warnings.includes(name), `${name} is not in: ${warnings}`)
+})
+
+test('a tsconfig.json above the folder applies in the bundle, with the package that it extends', async (t) => {
+  const top = await realpath(temporaryDirectory(t))
+  await writeFolder(top, {
+    'tsconfig.json': '{ "extends": "@acme/tsconfig", "compilerOptions": { "baseUrl": "app" } }',
+    'node_modules/@acme/tsconfig/package.json': '{}',
+    'node_modules/@acme/tsconfig/tsconfig.json':
+      '{ "compilerOptions": { "jsx": "preserve", "jsxImportSource": "tags" } }',
+    'node_modules/tags/package.json': '{ "type": "module", "exports": { "./jsx-runtime": "./index.js" } }',
+    'node_modules/tags/index.js': 'export const jsx = (tag) => tag',
+    'app/manifest.json': MANIFEST,
+    'app/main.ts': "import { mail } from 'views/mail'\nconsole.log(mail)",
+    'app/views/mail.tsx': 'export const mail = <b />',
+  })
+
+  for (const folder of [join(top, 'app'), (await deployed(t, join(top, 'app'))).folder]) {
+    const { stdout } = await run(process.execPath, [
+      '--conditions=source',
+      '--import',
+      PRELOAD,
+      join(folder, 'main.ts'),
+    ])
+    assert.equal(stdout, 'b\n')
+  }
+})
+
 test('runs a monorepo service identically in a test and when deployed', async (t) => {
   const top = await realpath(temporaryDirectory(t))
   await writeFolder(top, REPOSITORY)

@@ -1,0 +1,3 @@
+import { installServiceLoader } from '../src/service/child/service-loader.ts'
+
+installServiceLoader(import.meta.url)

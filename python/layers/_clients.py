@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import concurrent.futures
 import contextvars
 import inspect
@@ -276,6 +277,6 @@ async def _items_of(link: Link, stream: int) -> AsyncIterator[Any]:
             response = await asyncio.wrap_future(link.request({"type": "next", "stream": stream}, None)[1])
             if response.get("isDone"):
                 return
-            yield response.get("value")
+            yield base64.b64decode(response["value"]) if response.get("isBytes") else response.get("value")
     finally:
         link.cancel(stream)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import collections
 import contextlib
 from collections.abc import AsyncGenerator, Generator
@@ -38,7 +39,10 @@ class Stream:
     async def send(self, item: Any) -> None:
         """Returns when the reader wants another item."""
         await self.wait_for_reader()
-        self._respond({"value": self._convert(item)})
+        if isinstance(item, (bytes, bytearray, memoryview)):
+            self._respond({"value": base64.b64encode(item).decode(), "isBytes": True})
+        else:
+            self._respond({"value": self._convert(item)})
         await self.wait_for_reader()
 
     async def wait_for_reader(self) -> None:

@@ -34,6 +34,7 @@ export type RecordPatch = Partial<
     | 'nodejs'
     | 'installedNodejs'
     | 'runtimes'
+    | 'lacksPip'
     | 'lacksSandbox'
     | 'servers'
     | 'features'

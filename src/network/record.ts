@@ -81,6 +81,7 @@ const nodeRecord = z.object({
   nodejs: z.string().max(64).optional(),
   installedNodejs: z.string().max(64).optional(),
   runtimes: z.record(z.string().max(32), z.string().max(32)).optional(),
+  lacksPip: z.literal(true).optional(),
   lacksSandbox: z.literal(true).optional(),
   servers: z.array(z.string().max(32)).optional(),
   certificateSerial: z.string().max(64),

@@ -22,7 +22,7 @@ import { LazyCoordination } from './control/lazy-coordination.ts'
 import type { ComponentStack } from './lifecycle.ts'
 import type { NodeStorage } from './open-storage.ts'
 import { nodeLabels, startEngine } from './services/engine.ts'
-import { type ContainerEngine, installedRuntimes, systemTools, WriteWatch } from '../runtime/index.ts'
+import { type ContainerEngine, installedRuntimes, lacksPip, systemTools, WriteWatch } from '../runtime/index.ts'
 import { installedServers } from '../databases/agent/installed-servers.ts'
 import type { NodeOptions } from './options.ts'
 import { plainRevocationList } from './trust/plain-revocation-list.ts'
@@ -142,8 +142,9 @@ export async function joinCluster(
   const host = createMachineFacts()
   const addresses = (): string[] => advertisedAddresses(config, transport.address().port)
   const signer = createRecordSigner(credentials)
-  const [runtimes, databases, garage, { bwrap }] = await Promise.all([
+  const [runtimes, hasNoPip, databases, garage, { bwrap }] = await Promise.all([
     installedRuntimes(),
+    lacksPip(),
     installedServers(),
     installedGarage(),
     systemTools(),
@@ -179,6 +180,7 @@ export async function joinCluster(
         nodejs: process.versions.node,
         ...(!installedNodejs().isRunning && { installedNodejs: installedNodejs().version }),
         runtimes,
+        ...(hasNoPip && { lacksPip: true }),
         ...(bwrap === undefined && { lacksSandbox: true }),
         servers,
       },

@@ -144,6 +144,8 @@ export interface HostDeployOptions {
   readyTimeoutMs?: number | undefined
   /** Set if the running version is being taken back. If it has to stop first, its work gets only a few seconds. */
   isRollback?: boolean | undefined
+  /** Called when the node begins and stops installing the service's packages, which is not part of its start. */
+  onInstalling?: ((isInstalling: boolean) => void) | undefined
 }
 
 /** One service as this node runs it. */

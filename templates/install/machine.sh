@@ -72,9 +72,17 @@ missing_packages() {
     executable=${entry#*:}
     if is_wanted "${entry%%:*}" && ! PATH=$PATH:/usr/sbin:/snap/bin command -v "${executable%:*}" >/dev/null; then echo "${entry##*:}"; fi
   done
+  if is_wanted compilers; then missing_python_parts; fi
   if is_wanted docker && is_wanted git; then missing_compose; fi
   # Node.js needs this library.
   ls /usr/lib/*/libatomic.so.1 >/dev/null 2>&1 || echo libatomic1
+}
+
+# Debian ships these parts of Python separately. A package without a wheel needs the headers.
+missing_python_parts() {
+  python3 -Ic 'import pip' 2>/dev/null || echo python3-pip
+  python3 -Ic 'import ensurepip' 2>/dev/null || echo python3-venv
+  python3 -Ic 'import sysconfig; open(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null || echo python3-dev
 }
 
 # A pushed Compose file needs Compose 2, which Debian 12 lacks. The distribution's package may conflict with a Docker from elsewhere.

@@ -192,6 +192,8 @@ export interface NodeRecord {
   installedNodejs?: string | undefined
   /** The versions of `node`, `python`, `php`, `ruby` and `go` that the node had when it started, or `unknown`. */
   runtimes?: Record<string, string> | undefined
+  /** Set if its Python had no pip when the node started. A node of 3.20 does not say. */
+  lacksPip?: true | undefined
   /** Set if the node runs programs and builds without a sandbox. A node of 3.20 does not say. */
   lacksSandbox?: true | undefined
   /** The database servers that were installed when the node started, such as `postgres:17.2`. */

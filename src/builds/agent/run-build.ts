@@ -5,6 +5,7 @@ import { basename, dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { formatBytes } from '../../base/binary/bytes.ts'
 import { cutText } from '../../base/text/cut-text.ts'
+import { pythonCompileAdvice } from '../../base/services/compile-failure.ts'
 import { withError } from '../../base/services/error-lines.ts'
 import { spanText } from '../../base/text/relative-time.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
@@ -270,6 +271,8 @@ function failureText(
       : ''
   const install = `${missing} is not installed. Install it on the node or add it to the project's packages, choose another node with "build.label", or add a Dockerfile${vendored}`
   const compile = `${failedAddon(lines) ?? 'A package'} needs a compiler. Run p2p setup for this node again, or install g++, make and python3 on it`
-  const fix = lines.some((each) => NO_COMPILER.test(each)) ? compile : missing && install
+  const fix = lines.some((each) => NO_COMPILER.test(each))
+    ? compile
+    : (pythonCompileAdvice(lines) ?? (missing && install))
   return fix ? `${withError(failure, lines)}. ${fix}` : buildFailure(failure, lines, [[STALE_LOCK, advice]])
 }

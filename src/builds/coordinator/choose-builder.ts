@@ -9,6 +9,7 @@ import type { Build } from '../contract/build.ts'
 
 /** The memory that a framework's build is assumed to need if `build.memory` is not set. */
 const USUAL_BUILD_MB = 1_536
+const PYTHON_COMMAND = /\b(python|pip)3?\b/
 
 /** Returns the nodes that may run a build, including suspected ones. */
 export function ableBuilders(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
@@ -52,7 +53,9 @@ export function chooseBuilder(
     build = {},
     cachedOn,
     runsOn = [],
-  }: Pick<Step<'build'>, 'labels' | 'cache' | 'cachedOn' | 'runsOn'> & { build?: Pick<Build, 'memoryMb'> },
+  }: Pick<Step<'build'>, 'labels' | 'cache' | 'cachedOn' | 'runsOn'> & {
+    build?: Partial<Pick<Build, 'memoryMb' | 'commands'>>
+  },
   busy: readonly (string | undefined)[] = [],
 ): string | undefined {
   const withData = new Set(plans.flatMap(({ data = [] }) => data.map(({ nodeId }) => nodeId)))
@@ -65,7 +68,11 @@ export function chooseBuilder(
       .map(Number)
       .join('') + hash('sha256', JSON.stringify([cache, node.nodeId]))
   const queueOf = ({ nodeId }: PlanNode): number => busy.filter((each) => each === nodeId).length
-  const able = ableBuilders(nodes, labels)
+  const matching = ableBuilders(nodes, labels)
+  const isPython = build.commands?.some(({ line }) => PYTHON_COMMAND.test(line)) === true
+  const withPip = matching.filter(({ lacksPip }) => !(isPython && lacksPip))
+  // If no node has pip, the build fails with the fix, unless it needs none.
+  const able = withPip.length > 0 ? withPip : matching
   const alive = able.filter(({ status }) => status === 'alive')
   // A suspected node is usually only busy, so it builds if no other node can.
   return (alive.length > 0 ? alive : able).sort((a, b) => queueOf(a) - queueOf(b) || (rank(a) < rank(b) ? -1 : 1))[0]

@@ -27,6 +27,8 @@ export interface ArtifactFacts
   contentsId?: string
   /** Set for a source that has the rest of its repository. */
   outer?: RepositoryHashes
+  /** Set for a Python service whose requirements.txt each node installs. */
+  needsPip?: true
   fileCount: number
   /** Total unpacked size of all files. */
   unpackedBytes: number
@@ -43,6 +45,7 @@ export function factsOf(
   const { service, version, kind, manifest, methods, image, bases, isSource, output, files } = bundle
   const config = image && parseImageConfig(image.config)
   const outer = isSource && repositoryHashesOf(bundle)
+  const hasRequirements = files.some(({ path, sizeBytes }) => path === 'requirements.txt' && sizeBytes > 0)
   return {
     ...stored,
     service,
@@ -58,6 +61,7 @@ export function factsOf(
     contentsId: contentsIdOf(files),
     ...(outer && { outer }),
     ...(output && { output }),
+    ...(manifest['pythonService'] === true && hasRequirements && !isSource && !output && { needsPip: true }),
     fileCount: files.length,
     unpackedBytes: files.reduce((sum, file) => sum + file.sizeBytes, 0),
   }

@@ -83,6 +83,7 @@ export class ServiceReconciler {
   readonly #artifacts = new Map<number | undefined, ArtifactDigest>()
   /** Whether the artifact and secrets for the current assignment have been fetched. */
   #isFetched = false
+  #isInstalling = false
   /** Progress of the current download, as last reported. */
   #fetchedBytes: number | undefined
   #progressDueMs: number | undefined
@@ -235,6 +236,7 @@ export class ServiceReconciler {
       ...(state?.instances.some(({ isBeingChecked }) => isBeingChecked) && { waitsForPages: true }),
       ...(this.#failure !== undefined && { failure: this.#failure, failureCause: this.#failureCause }),
       ...(this.#waitsFor !== undefined && { waitsFor: this.#waitsFor }),
+      ...(this.#isInstalling && { isInstalling: true }),
       ...(this.waitsForLease && { waitsForLease: true }),
       ...(state?.hasData && { hasData: true }),
       ...(state?.homeEntry !== undefined && { homeEntry: cutReason(state.homeEntry) }),
@@ -385,7 +387,15 @@ export class ServiceReconciler {
     if (!this.#hostState()) await this.#waitForUsed(deployment, signal)
     if (!this.#mayStart(spec)) return
     this.#noteArtifact(deployment)
-    await host.deploy(spec, { signal, readyTimeoutMs: deployment.deadlineMs, isRollback: this.#isRollback(deployment) })
+    await host.deploy(spec, {
+      signal,
+      readyTimeoutMs: deployment.deadlineMs,
+      isRollback: this.#isRollback(deployment),
+      onInstalling: (isInstalling) => {
+        this.#isInstalling = isInstalling
+        this.#needs.onChange()
+      },
+    })
     this.#isLeased = spec.lease !== undefined
     await this.#needs.onInUse(this.service, deployment.artifact)
   }

@@ -74,6 +74,8 @@ export type Requirement =
   | 'builds'
   /** Python 3.9 or later. */
   | 'pythonServices'
+  /** pip, for a Python service whose packages no build has installed. */
+  | 'pip'
   /** Tunnels to the services that it uses. */
   | 'uses'
   | Extract<NodeFeature, 'closedPorts' | 'secretVariables'>

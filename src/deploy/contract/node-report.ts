@@ -91,6 +91,8 @@ const ASSIGNMENT = z.object({
   fetchedBytes: optional(COUNT),
   /** How many of the artifact's files are in place. Set only if unpacking takes a while, and updated about once a second. */
   unpackedPercent: optional(COUNT.max(100)),
+  /** Set while pip installs the service's packages. */
+  isInstalling: optional(z.boolean()),
   instances: z.array(INSTANCE),
   /** Replaced instances that have not exited yet. */
   finishing: optional(z.array(WORK.extend({ id: INSTANCE.shape.id }))),

@@ -59,6 +59,7 @@ export class ClusterView {
         ...(paths && { paths }),
         ...(platform !== undefined && { platform }),
         ...(runtimes && { runtimes }),
+        ...(record.lacksPip && { lacksPip: true }),
         ...(record.lacksSandbox && { lacksSandbox: true }),
         ...(record.isRestarting && { isRestarting: true }),
         ...(planFailure !== undefined && { planFailure }),

@@ -10,6 +10,7 @@ export function withRequirements(deployment: Deployment, artifact: PreparationIn
     builds: !artifact?.image && (artifact?.isSource ?? artifact?.output) !== undefined,
     closedPorts: manifest.publish === false,
     containers: manifest.kind === 'container',
+    pip: artifact?.needsPip === true,
     pythonServices: manifest.pythonService === true,
     secretVariables: Object.keys(deployment.env ?? {}).some((name) => secretBehind(deployment, name) !== undefined),
     uses: deployment.uses !== undefined,
@@ -19,7 +20,7 @@ export function withRequirements(deployment: Deployment, artifact: PreparationIn
   return requires.length > 0 ? { ...deployment, requires } : deployment
 }
 
-/** Refuses a deployment that would have to leave or skip a node because that node runs 3.20, or lacks Python. */
+/** Refuses a deployment that would have to leave or skip a node because that node runs 3.20, or lacks Python or pip. */
 export function outdatedRefusals(
   deployment: Deployment,
   plan: Partial<Pick<ServicePlan, 'data' | 'nodes'>> | undefined,

@@ -77,6 +77,7 @@ export function healthOf(
     return { kind: 'fetching', ...(reason !== undefined && { reason }) }
   }
   if (report.failure !== undefined) return { kind: 'bad', reason: report.failure, isFinal: true }
+  if (report.isInstalling) return { kind: 'fetching', reason: 'installing its Python packages' }
   if (report.waitsForLease) return { kind: 'stopping', reason: 'waiting for the singleton lease' }
   if (report.awaitedWork) return { kind: 'stopping', reason: awaitedWorkText(report.awaitedWork) }
   if (report.waitsFor !== undefined) return { kind: 'starting', reason: `waiting for ${report.waitsFor}` }

@@ -21,6 +21,7 @@ export interface PlanNode {
   platform?: string | undefined
   /** The versions that were installed when the node started. */
   runtimes?: Readonly<Record<string, string>> | undefined
+  lacksPip?: true
   lacksSandbox?: true
   status: MemberStatus
   /** Set if the node has left only to restart its process, so its services still run. */
@@ -74,7 +75,10 @@ export function outdatedText(node: PlanNode, { requires }: Needs): string | unde
   if (!requires) return undefined
 
   const missing = missingFeatures(node, requires)
-  if (missing.length === 0) return requires.includes('pythonServices') ? pythonText(node) : undefined
+  if (missing.length === 0) {
+    if (!requires.includes('pythonServices')) return undefined
+    return pythonText(node) ?? (node.lacksPip && requires.includes('pip') ? `${node.nodeId} has no pip` : undefined)
+  }
 
   const names = missing.map((feature) => NODE_FEATURES[feature]).join(' or ')
   // The features of a node that has not been seen since the coordinator started are unknown.
@@ -98,7 +102,11 @@ function pythonText({ nodeId, platform, runtimes, isUnseen }: PlanNode): string 
 /** Returns the fix for the {@link outdatedText} of these nodes, as a sentence without a full stop. */
 export function outdatedRemedy(nodes: readonly PlanNode[], { requires = [] }: Pick<Deployment, 'requires'>): string {
   const isOld = nodes.some((node) => missingFeatures(node, requires).length > 0)
-  return isOld ? 'Run p2p upgrade' : 'Install Python 3.9 or later on a Linux or macOS node, and restart that node'
+  if (isOld) return 'Run p2p upgrade'
+  if (nodes.every((node) => pythonText(node) === undefined)) return 'Install python3-pip, and restart the node'
+
+  const python = requires.includes('pip') ? 'Python 3.9 or later and pip' : 'Python 3.9 or later'
+  return `Install ${python} on a Linux or macOS node, and restart that node`
 }
 
 /** Whether the node has been offline long enough for its instances to be rescheduled. */

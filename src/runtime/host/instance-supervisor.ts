@@ -19,6 +19,7 @@ import {
   RESTART_DEFAULT,
   TCP_DEFAULT,
 } from '../../service/definition/manifest.ts'
+import { INSTALL_MS_MAX } from '../drivers/python/python-packages.ts'
 import { STUCK_AFTER_MS } from '../../service/tasks/instance-tasks.ts'
 import type { InstanceFacts, ServiceSpec } from '../service-spec.ts'
 import { MEMORY_SHORTAGE, withLastOutput } from '../processes/exit-text.ts'
@@ -811,7 +812,9 @@ function startLimitOf({ spec, processStartMs, startTimeoutMs }: RunSpec): number
   const ownMs = startTimeoutMs * 2
   // The deadline alone decides a rollout, and a program that has met it needs as long after a crash.
   const deadlineMs = runsProgram(spec.kind) ? (spec.deadlineMs ?? 0) : 0
-  return processStartMs + Math.max(ownMs, deadlineMs)
+  // A deployed service has its packages before it starts, but a local folder or an upgraded Python may need pip first.
+  const installMs = spec.manifest.pythonService ? INSTALL_MS_MAX : 0
+  return installMs + processStartMs + Math.max(ownMs, deadlineMs)
 }
 
 function ruleOf({ manifest }: ServiceSpec): RestartRule {

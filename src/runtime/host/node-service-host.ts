@@ -276,7 +276,11 @@ export class NodeServiceHost implements ServiceHost {
     checkSpec(spec)
     const { name } = spec
     if (this.#needs.isBuiltin(name)) throw nameTaken(name, 'a built-in service')
-    if (spec.kind === 'container' || spec.manifest.pythonService) await this.#drivers.prepare(spec, options.signal)
+    if (spec.kind === 'container') await this.#drivers.prepare(spec, options.signal)
+    if (spec.manifest.pythonService) {
+      options.onInstalling?.(true)
+      await this.#drivers.prepare(spec, options.signal).finally(() => options.onInstalling?.(false))
+    }
     await this.#held.get(name)
     await this.#leaving.get(name)
     const known = this.#pools.get(name)

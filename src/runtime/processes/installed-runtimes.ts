@@ -1,10 +1,11 @@
-import { realpath } from 'node:fs/promises'
-import { basename } from 'node:path'
+import { glob, realpath } from 'node:fs/promises'
+import { basename, dirname } from 'node:path'
 import { runChild } from '../../platform/os/index.ts'
 import { servicePath } from './service-path.ts'
 import { findCommand } from './system-tools.ts'
 
 const COMMANDS = { node: 'node', python: 'python3', php: 'php', ruby: 'ruby', go: 'go', java: 'java' }
+const PIP = '{lib,lib64,local/lib,local/lib64}/python3{,.VERSION}/{site,dist}-packages/pip'
 const VERSION_TIMEOUT_MS = 2_000
 
 /**
@@ -19,6 +20,22 @@ export async function installedRuntimes(path = servicePath()): Promise<Record<st
     if (found) versions[runtime] = version || 'unknown'
   }
   return versions
+}
+
+/** Whether python3 is known to have no pip, as on Debian without python3-pip. This cannot be seen for a shim, such as pyenv's, or on a Mac. */
+export async function lacksPip(path = servicePath()): Promise<boolean> {
+  const found = process.platform === 'linux' ? findCommand('python3', '/', path) : undefined
+  if (found === undefined) return false
+
+  const real = await realpath(found).catch(() => '')
+  const [, minor] = /^python3\.(\d+)$/.exec(basename(real)) ?? []
+  if (minor === undefined) return false
+
+  // A virtual environment has packages of its own.
+  for (const command of [found, real]) {
+    for await (const _ of glob(PIP.replace('VERSION', minor), { cwd: dirname(dirname(command)) })) return false
+  }
+  return true
 }
 
 async function versionOf(runtime: string, command: string): Promise<string | undefined> {

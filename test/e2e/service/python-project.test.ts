@@ -29,7 +29,13 @@ async def look(self, path: str): return [os.path.exists(path), [name for _, name
 @service_method(public=True)
 def write(self, own: bool): open("file" if own else __file__ + ".bak", "w").close()
 @service_method(public=True, cache_ttl=600)
-async def random(self): return os.urandom(8).hex()`
+async def random(self): return os.urandom(8).hex()
+@service_method(public=True)
+def command(self):
+  (pathlib.Path.home() / ".cache/tiny").mkdir(parents=True)
+  return subprocess.check_output(["tiny"], text=True)
+@service_method(public=True)
+def save(self): tiny_cache.save()`
 
 const ORDERS = service(
   'orders',
@@ -109,7 +115,7 @@ test('Python services are created, tested, built, deployed, called and updated',
       await writeFolder(join(cwd, name), {
         'p2p.yaml': stringify({ name, services }),
         'orders/main.ts': ORDERS,
-        'stock/main.py': pythonService(STOCK, 'import os, socket, tiny'),
+        'stock/main.py': pythonService(STOCK, 'import os, pathlib, socket, subprocess, tiny, tiny_cache'),
         'stock/requirements.txt': '--no-index\n--find-links .\ntiny==7\n',
       })
       await wheelOf(join(cwd, name, 'stock'), '7')
@@ -136,6 +142,10 @@ test('Python services are created, tested, built, deployed, called and updated',
         (text) => text.includes('Read-only'),
       )
       assert.match(traced, /OSError: .*self\.data_directory[^]*main\.py:15/)
+
+      assert.equal(await call(`${name}-stock/command`), '7\n')
+      await failure('call', `${name}-stock/save`)
+      await logged('stock', /The package tiny_cache writes into its own folder/)
     })
   }
 

@@ -185,7 +185,9 @@ test('a subprocess finds the packages, and their frames are not taken for own co
     `@service_method
 def fail(self): tiny.fail()
 @service_method
-def read(self): return subprocess.check_output([sys.executable, "-c", "import tiny; print(tiny.VERSION)"], text=True)`,
+def read(self): return subprocess.check_output([sys.executable, "-c", "import tiny; print(tiny.VERSION)"], text=True)
+@service_method
+def command(self): return subprocess.check_output(["tiny"], text=True)`,
     'import subprocess, sys, tiny',
   )
   const node = await start(t, {})
@@ -198,6 +200,7 @@ def read(self): return subprocess.check_output([sys.executable, "-c", "import ti
   await node.manager.host.deploy(node.spec('v1'))
 
   assert.equal(await node.call('a/read'), '1\n')
+  assert.equal(await node.call('a/command'), '1\n')
 
   await assert.rejects(node.call('a/fail'))
   await logged(node, /Method failed/)

@@ -14,6 +14,7 @@ import { checkCoordinators, checkPorts } from '../../../machines/client/doctor/n
 import { checkOidc } from '../../../machines/client/doctor/oidc-check.ts'
 import { checkPortRule } from '../../../machines/client/doctor/port-rule-check.ts'
 import { checkRedis } from '../../../machines/client/doctor/redis-check.ts'
+import { checkPip } from '../../../machines/client/doctor/python-check.ts'
 import { checkSandboxes } from '../../../machines/client/doctor/sandbox-check.ts'
 import { checkService, checkServiceUser } from '../../../machines/client/doctor/service-checks.ts'
 import { checkStart } from '../../../machines/client/doctor/start-checks.ts'
@@ -162,6 +163,7 @@ async function checkLocalState(
     await checkRestic(),
     ...(await checkEtcd(config, probe)),
     ...(await checkServices(config)),
+    ...(await checkPip()),
     ...(await checkSandboxes(config)),
     ...(await checkPorts(config, probe.isLocked)),
   ]

@@ -54,6 +54,10 @@ function adviceFor(
   if (name === 'RuntimeError' && /different (event )?loop|^Event loop is closed/.test(message)) {
     return 'The object belongs to another event loop. In a plain def, use run_async from layers.service instead of asyncio.run'
   }
+  const [, owner] = (errno === 'EROFS' && /\/site-packages\/([^/']+)\//.exec(message)) || []
+  if (owner !== undefined) {
+    return `The package ${owner} writes into its own folder, which is read-only. Set its data or cache directory to a path in self.data_directory`
+  }
   if (errno === 'EROFS') return 'Write to self.data_directory instead'
   if (errno === 'ENOENT' && /: '[^/']+(\/[^']*)?'$/.test(message)) {
     return "A relative path starts at self.data_directory. The service's own files are in Path(__file__).parent"

@@ -88,8 +88,9 @@ export class PythonLink {
 
     const next = async (): Promise<IteratorResult<unknown>> => {
       try {
-        const { value, isDone } = await this.#exchange(++this.#lastId, { type: 'next', stream }, cause)
-        return isDone === true ? close() : { done: false, value }
+        const { value, isDone, isBytes } = await this.#exchange(++this.#lastId, { type: 'next', stream }, cause)
+        if (isDone === true) return close()
+        return { done: false, value: isBytes === true ? Buffer.from(String(value), 'base64') : value }
       } catch (error) {
         close()
         throw error
@@ -144,7 +145,7 @@ export class PythonLink {
   async #next({ stream }: LinkMessage): Promise<LinkMessage> {
     const { done = false, value } = (await this.#servedStreams.get(stream)?.next()) ?? { done: true }
     if (done) return { isDone: true }
-    return { value: value instanceof Uint8Array ? Buffer.from(value).toString('base64') : (value as unknown) }
+    return value instanceof Uint8Array ? { value: Buffer.from(value).toString('base64'), isBytes: true } : { value }
   }
 
   #cancel(id: unknown): void {

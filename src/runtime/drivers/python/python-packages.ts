@@ -4,6 +4,7 @@ import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { RpcError } from '../../../base/errors.ts'
 import { redactSecrets } from '../../../base/secrets/redact-secrets.ts'
+import { pythonCompileAdvice } from '../../../base/services/compile-failure.ts'
 import { withError } from '../../../base/services/error-lines.ts'
 import type { Clock } from '../../../base/time.ts'
 import { createLineReader } from '../../../platform/os/index.ts'
@@ -18,7 +19,7 @@ import type { BuildProcess, ServiceSpec } from '../../service-spec.ts'
 const REQUIREMENTS = 'requirements.txt'
 /** Stack traces are read by this name: a frame below it is not the service's own code. */
 const SITE_PACKAGES = 'site-packages'
-const INSTALL_MS_MAX = 15 * 60_000
+export const INSTALL_MS_MAX = 15 * 60_000
 const INSTALL_MEMORY_MB = 2_048
 const OUTPUT_LINES_MAX = 200
 const INCLUDES_MAX = 32
@@ -132,7 +133,9 @@ export class PythonPackages {
 
     if (lines.at(-1)?.endsWith('No module named pip')) throw installError('this node has no pip. Install python3-pip')
     if (exit.ranOutOfMemory) throw installError(`pip needed more than ${INSTALL_MEMORY_MB} MB. Use "build" in p2p.yaml`)
-    throw installError(withLine(withError('pip failed', lines), await requirementsOf(folder)))
+    throw installError(
+      pythonCompileAdvice(lines) ?? withLine(withError('pip failed', lines), await requirementsOf(folder)),
+    )
   }
 }
 

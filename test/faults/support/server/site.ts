@@ -55,6 +55,7 @@ export class Site {
     await Promise.all([server.boot(), writeProject(cleanup, server.laptop.cwd)])
     // The emulated core would need minutes to install the compilers.
     await server.must('for name in g++ make; do ln -s /bin/false /usr/local/bin/$name; done')
+    await server.must('ln -s /bin/true /usr/local/bin/python3')
     await server.must(`echo '${pebble.ca}' | tee /usr/local/share/ca-certificates/pebble.crt /etc/ssl/cert.pem >>/etc/ssl/certs/ca-certificates.crt
       printf '${LAPTOP_ADDRESS} pebble.test\\n127.0.0.1 ${HOST}\\n' >>/etc/hosts; sync`)
     assert.match(

@@ -53,6 +53,15 @@ test('a pinned version is refused only if every builder is known to have another
     assert.equal(problemWith(runtimes), undefined)
 })
 
+test('a build of Python goes to a node without pip only if all lack it', () => {
+  const bare = node('bare', { lacksPip: true })
+  const choose = (nodes: PlanNode[], line: string) =>
+    chooseBuilder(nodes, [], { labels: {}, cache: '', cachedOn: 'bare', build: { commands: [{ line, folder: '' }] } })
+  assert.equal(choose([bare, node('full')], 'python3 .p2p/setup/environment.py create'), 'full')
+  assert.equal(choose([bare, node('full')], 'npm ci'), 'bare')
+  assert.equal(choose([bare], 'pip install .'), 'bare')
+})
+
 test('a build goes to a suspected node only if no other can build it', () => {
   const nodes = [node('slow', { status: 'suspect' }), node('free'), node('away', { status: 'dead' })]
   const choose = (labels: Record<string, string>) => chooseBuilder(nodes, [], { labels, cache: '', cachedOn: 'slow' })

@@ -25,6 +25,15 @@ test('a Python service needs a node with Python 3.9 or later', () => {
   }
 })
 
+test('only a service whose packages each node installs needs pip', () => {
+  const needsPip = { ...DEPLOYMENT, requires: ['pip' as const, 'pythonServices' as const] }
+  const node = nodeWith({ runtimes: { python: '3.11' }, lacksPip: true })
+  assert.ok(isEligible(node, DEPLOYMENT))
+  assert.ok(isEligible(nodeWith({ runtimes: { python: '3.11' } }), needsPip))
+  assert.ok(!isEligible(node, needsPip))
+  assert.match(`${outdatedText(node, needsPip)}. ${outdatedRemedy([node], needsPip)}`, /no pip\. Install python3-pip/)
+})
+
 test('a node that has not been seen yet is not said to lack Python', () => {
   assert.equal(outdatedText(nodeWith({ status: 'dead', isUnseen: true }), DEPLOYMENT), undefined)
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { healthOf } from '../../../../src/deploy/plan/instance-health.ts'
 import { isEligible, outdatedRemedy, outdatedText, type PlanNode } from '../../../../src/deploy/plan/plan-node.ts'
 
 const DEPLOYMENT = { placement: { labels: {} }, requires: ['pythonServices' as const] }
@@ -41,4 +42,10 @@ test('a node that has not been seen yet is not said to lack Python', () => {
 test('the further requirements that 3.20 stores keep a service off no node', () => {
   const stored = JSON.parse('{ "placement": { "labels": {} }, "requires": ["containers", "env", "scopes"] }')
   assert.ok(isEligible(nodeWith({ features: [] }), stored))
+})
+
+test('installing packages counts as fetching, which the deadline of a rollout leaves out', () => {
+  const report = { service: 'a', generation: 1, hasArtifact: true, isInstalling: true, instances: [] }
+  const health = healthOf(report, { generation: 1, processGeneration: 1, instances: 1 }, undefined, 0)
+  assert.deepEqual(health, { kind: 'fetching', reason: 'installing its Python packages' })
 })

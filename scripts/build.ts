@@ -310,6 +310,7 @@ async function buildProgram(): Promise<void> {
         p2p: join(root, 'bin/p2p.ts'),
         'push-client': join(root, 'src/cli/deploy/push-client.ts'),
         'template-tool': join(root, 'src/templates/tool/main.ts'),
+        'describe-tool': join(root, 'src/service/describe-tool.ts'),
         index: join(root, 'src/index.ts'),
         service: join(root, 'src/service/sdk/index.ts'),
         decorators: join(root, 'src/service/decorators.ts'),

@@ -422,7 +422,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     {
       name: 'types',
       usage: '[options] [services...]',
-      summary: 'Generate TypeScript types for running services',
+      summary: "Generate TypeScript types for a project's services and events",
       load: () => import('./commands/develop/types.ts'),
     },
     {

@@ -105,6 +105,12 @@ export function templateTool(): { command: string[]; readable: string[] } {
   return { command, readable: buildTool().readable }
 }
 
+/** Returns the arguments with which Node.js prints the methods of a service in its source folder. */
+export function describeToolArgs(): string[] {
+  const entry = isSource ? new URL('../service/describe-tool.ts', here) : new URL('describe-tool.js', dist)
+  return [...serviceProcessEntry().nodeArgs, '--import', 'p2p-core/decorators', fileURLToPath(entry)]
+}
+
 /** Returns the script that examines what instances have written. It imports no package. */
 export function writesToolPath(): string {
   return fileURLToPath(isSource ? new URL('../runtime/writes/tool/main.ts', here) : new URL('writes-tool.js', dist))

@@ -87,7 +87,7 @@ export class TestQueue {
     this.isClockSimulated = isClockSimulated
     this.#stubs = services
     this.#scope = scope
-    this.#transactions = new TestTransactions(options.postgres)
+    this.#transactions = new TestTransactions(options.postgres ?? process.env['P2P_TEST_POSTGRES'])
     this.#log = loggerInto('WARNING', (line) => this.#record(line))
     this.#attempts = new WatchedAttempts(this.#host(), { ioWaitMs, isClockSimulated })
     this.#releaseClock = isClockSimulated ? given.waitForWork(this.#attempts) : undefined

@@ -36,7 +36,7 @@ export interface TestServiceOptions {
   clock?: Clock
   /** How long, in real time, a `SimulatedClock` stands still for a task that neither ends nor saves a step. @default 5000 */
   ioWaitMs?: number
-  /** The URL of the PostgreSQL whose transactions the service passes as `transaction`. */
+  /** The URL of the PostgreSQL whose transactions the service passes as `transaction`. @default the one that `p2p test` provides */
   postgres?: string | undefined
   /** Service name for a class that has no SERVICE_NAME. @default `service` */
   name?: string

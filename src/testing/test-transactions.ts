@@ -58,7 +58,7 @@ export class TestTransactions {
   async #open(): Promise<{ client: Client; identity: string | undefined }> {
     if (this.#url === undefined)
       throw invalid(
-        'In a test, "transaction" needs a real PostgreSQL. Pass its URL as the option "postgres" of startTestService or startTestProject',
+        'In a test, "transaction" needs a real PostgreSQL. Run "p2p test" in a project that has one, or pass its URL as the option "postgres" of startTestService or startTestProject',
       )
 
     const { Client } = await import('pg')

@@ -13,7 +13,6 @@ export default defineService({
   description: 'Writes invoices',
   config,
   initialize: (service) => openDatabase(service, TABLES),
-  cleanup: () => db.end(),
   methods: {
     write: method({
       description: 'Writes the invoice of an order',

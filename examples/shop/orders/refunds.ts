@@ -1,5 +1,4 @@
-import { method, type ServiceClient, ServiceError, z } from 'p2p-core/service'
-import type invoicesService from '../invoices/main.ts'
+import { method, ServiceError, z } from 'p2p-core/service'
 
 const HOUR = 60 * 60 * 1000
 const DAY = 24 * HOUR
@@ -19,7 +18,7 @@ export const refundMethods = {
     retry: { delaysMs: [DAY, 3 * DAY, 7 * DAY], except: ['NO_INVOICE'] },
     params: z.strictObject({ order: z.string() }),
     async handler({ order }, { service, task }) {
-      const invoices = service.proxy.invoices as ServiceClient<typeof invoicesService>
+      const { invoices } = service.proxy
 
       const cents = await task.step('find invoice', async () => {
         const invoice = await invoices.find({ order })

@@ -25,7 +25,6 @@ export default defineService({
   version: '1.0.0',
   description: 'Reserves and ships items',
   initialize: (service) => openDatabase(service, TABLES),
-  cleanup: () => db.end(),
   methods: {
     reserve: method({
       description: 'Reserves an item for an order, and returns its price',

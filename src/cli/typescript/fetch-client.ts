@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { ApiMethodDetails } from '../../api/types.ts'
 import { releaseDirectory } from '../../platform/release-files.ts'
-import { callableMethods, methodMember, type TypedService, typeNames } from './client-types.ts'
+import { callableMethods, methodMember, type TypedMethod, type TypedService, typeNames } from './client-types.ts'
 import { docComment } from './type-of-schema.ts'
 
 const RESERVED_TYPES = [
@@ -12,6 +11,7 @@ const RESERVED_TYPES = [
   'TaskClient',
   'CallError',
   'Problem',
+  'Date',
   'Error',
   'Promise',
   'Response',
@@ -43,7 +43,7 @@ function clientOf(service: TypedService, name: string, type: string): string {
 
   return `
 ${docComment(service.info.description, '')}export interface ${type} {
-${methods.map(methodMember).join('')}}
+${methods.map((method) => methodMember(method)).join('')}}
 
 /** @param url the value of \`{url:${name}}\` */
 export function ${factory}(url: string | undefined, defaults: CallOptions = {}) {
@@ -57,7 +57,7 @@ ${tasks.join('')}    }
 `
 }
 
-function taskMember({ name }: ApiMethodDetails, type: string): string {
+function taskMember({ name }: TypedMethod, type: string): string {
   const quoted = JSON.stringify(name)
   return `      ${quoted}(params: Parameters<${type}[${quoted}]>[0], options?: TaskOptions): Promise<{ task: string }>\n`
 }

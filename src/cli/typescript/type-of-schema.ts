@@ -3,6 +3,9 @@ import type { ApiJsonSchema } from '../../api/types.ts'
 /** JSON Schema 2020-12 with all keywords that Zod writes. */
 interface FullSchema extends Omit<ApiJsonSchema, 'items' | 'anyOf' | 'properties' | 'additionalProperties'> {
   const?: unknown
+  format?: string
+  /** Set if the value may be `undefined` for the sender, and then arrives as `null`. */
+  nullable?: boolean
   items?: FullSchema | boolean
   prefixItems?: FullSchema[]
   anyOf?: FullSchema[]
@@ -14,16 +17,22 @@ interface FullSchema extends Omit<ApiJsonSchema, 'items' | 'anyOf' | 'properties
   $defs?: Record<string, FullSchema>
 }
 
+interface TypeOptions {
+  /** Whether properties with a default are optional, and a time may be given as a `Date`. */
+  isInput: boolean
+  /** Whether an object may have other properties too, unless its schema forbids them. */
+  isOpen?: boolean
+}
+
 const DEPTH_MAX = 16
 const IDENTIFIER = /^[A-Za-z_$][\w$]*$/
 
 /**
  * Converts a JSON Schema to a TypeScript type. Unsupported constructs become `unknown`, so the type is never narrower than the schema.
- * @param isInput whether properties with a default are optional
  * @returns the type's source, with continuation lines indented by `indent`
  */
-export function typeOfSchema(schema: ApiJsonSchema, options: { isInput: boolean; indent: string }): string {
-  return new TypeWriter(schema as FullSchema, options.isInput).write(schema as FullSchema, options.indent, 0)
+export function typeOfSchema(schema: ApiJsonSchema, options: TypeOptions & { indent: string }): string {
+  return new TypeWriter(schema as FullSchema, options).write(schema as FullSchema, options.indent, 0)
 }
 
 /** Returns a doc comment for a property, or an empty string if there is no description. */
@@ -43,14 +52,17 @@ export function memberName(name: string): string {
 class TypeWriter {
   readonly #root: FullSchema
   readonly #isInput: boolean
+  readonly #isOpen: boolean
 
-  constructor(root: FullSchema, isInput: boolean) {
+  constructor(root: FullSchema, { isInput, isOpen = false }: TypeOptions) {
     this.#root = root
     this.#isInput = isInput
+    this.#isOpen = isOpen
   }
 
   write(schema: FullSchema | boolean | undefined, indent: string, depth: number): string {
     if (schema === undefined || typeof schema === 'boolean' || depth > DEPTH_MAX) return 'unknown'
+    if (schema.nullable === true) return union([this.write({ ...schema, nullable: false }, indent, depth), 'null'])
     const inner = (part: FullSchema | boolean | undefined): string => this.write(part, indent, depth + 1)
     if (schema.$ref !== undefined) return this.write(this.#target(schema.$ref), indent, depth + 1)
     if ('const' in schema) return literal(schema.const)
@@ -65,6 +77,7 @@ class TypeWriter {
   #ofType(type: string, schema: FullSchema, indent: string, depth: number): string {
     switch (type) {
       case 'string':
+        return this.#isInput && schema.format === 'date-time' ? 'Date | string' : type
       case 'boolean':
       case 'null':
         return type
@@ -90,7 +103,8 @@ class TypeWriter {
       typeof additionalProperties === 'object' ? this.write(additionalProperties, indent, depth + 1) : undefined
     if (names.length === 0) {
       if (rest !== undefined) return `Record<string, ${rest}>`
-      return additionalProperties === false ? 'Record<string, never>' : 'Record<string, unknown>'
+      if (additionalProperties === false) return 'Record<string, never>'
+      return this.#isOpen ? 'object' : 'Record<string, unknown>'
     }
     const innerIndent = `${indent}  `
     const needed = new Set(required)
@@ -99,8 +113,11 @@ class TypeWriter {
       const type = this.write(member, innerIndent, depth + 1)
       return `${docComment(member.description, innerIndent)}${innerIndent}${memberName(name)}${isOptional ? '?' : ''}: ${type}\n`
     })
+    // Only `any` lets a value through whose type is an interface.
+    if (this.#isOpen && additionalProperties !== false) members.push(`${innerIndent}[other: string]: any\n`)
+
     const object = `{\n${members.join('')}${indent}}`
-    return rest === undefined ? object : `${object} & Record<string, unknown>`
+    return rest === undefined || this.#isOpen ? object : `${object} & Record<string, unknown>`
   }
 
   #target(reference: string): FullSchema | undefined {

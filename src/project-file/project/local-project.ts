@@ -15,6 +15,9 @@ export interface LocalProject {
   /** The absolute path of the file. */
   file: string
   services: LocalService[]
+  /** The environment that has been applied. */
+  environment: string | undefined
+  environments: readonly string[]
 }
 
 export interface LocalService {
@@ -45,7 +48,14 @@ function readLocalProject(cli: CliContext, path: string, environment: string | u
     const name = nameInCluster(file.name, key, keys)
     return { key, nameInCluster: name, sdkFolder: sdkFolderOf(folder, keys), keys }
   })
-  return { name: file.name, folder, file: join(folder, basename(path)), services }
+  return {
+    name: file.name,
+    folder,
+    file: join(folder, basename(path)),
+    services,
+    environment,
+    environments: file.environments,
+  }
 }
 
 function sdkFolderOf(root: string, { path, command, exec, container, cron, once }: ServiceKeys): string | undefined {

@@ -28,7 +28,7 @@ export function siblingCalls(folder: string, names: ReadonlyMap<string, string>)
 }
 
 /** Of a Python service, only the modules beside main.py are read. */
-function sourcesOf(folder: string): string[] {
+export function sourcesOf(folder: string): string[] {
   if (hasPythonService(folder)) {
     const files = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isFile())
     const modules = files.filter(({ name }) => /^(?!test_).*\.py$/.test(name))

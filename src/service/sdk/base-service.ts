@@ -125,7 +125,7 @@ interface RuntimeCarrier {
   readonly [ATTACH]?: ServiceRuntime
 }
 
-function standaloneRuntime(name: string, proxy: ServiceProxy | undefined): ServiceRuntime {
+export function standaloneRuntime(name: string, proxy: ServiceProxy | undefined): ServiceRuntime {
   return {
     name,
     logger: silentLogger,

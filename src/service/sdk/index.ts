@@ -14,8 +14,9 @@ export {
   type MethodOptions,
   type StreamDefinition,
 } from './method.ts'
+export type { ProjectTypes, Topic, Topics } from './project-types.ts'
 export type { InputOf, OutputOf, Schema } from './schema.ts'
-export type { ServiceClient, ServiceTasks } from './service-client.ts'
+export type { ResultOf, ServiceClient, ServiceTasks } from './service-client.ts'
 export { ServiceError } from './service-error.ts'
 export type { PublishOptions, ServiceEvent, ServiceEvents, SubscribeOptions } from './service-events.ts'
 export type { ServiceMetrics } from './service-metrics.ts'

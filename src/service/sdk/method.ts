@@ -1,6 +1,7 @@
 import type { UserRole } from '../../base/cluster/identity.ts'
 import type { Call } from '../../rpc/index.ts'
 import { SERVICE_METHOD } from './symbols.ts'
+import type { TopicPattern } from './project-types.ts'
 import type { InputOf, OutputOf, Schema } from './schema.ts'
 import type { ServiceRuntime } from './service-runtime.ts'
 import type { RetryPolicy, Task } from './task.ts'
@@ -38,7 +39,7 @@ export interface MethodOptions<
    * Calls the method for each event that matches these topics or topic prefixes (`orders.*`), with the event's data as parameters. Each event
    * goes to one instance of the service. The call is queued as a task and retried until it succeeds.
    */
-  on?: string | readonly string[]
+  on?: TopicPattern | readonly TopicPattern[]
   /** How the method's tasks are retried. It does not apply to direct calls. */
   retry?: RetryPolicy
   /** The names that the method had before it was renamed. Calls and tasks under these names still reach it. */
@@ -105,13 +106,37 @@ export interface AnyMethodDefinition extends MethodOptions {
   handler(params: never, call: MethodCall): unknown
 }
 
-/** Defines a method for `defineService`, inferring the handler's types from the schemas. Returns the definition unchanged. */
+/**
+ * Any handler. With a result other than `any`, the compiler would infer the handler's result at once, which it cannot do while two services
+ * refer to each other.
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+type HandlerOf<Params extends Schema> = (params: OutputOf<Params>, call: MethodCall) => any
+
+/**
+ * Defines a method for `defineService`, inferring the handler's types from the schemas. Returns the definition unchanged. `~handler` exists
+ * only as a type, from which the file of `p2p types` takes a result without a schema.
+ */
+export function method<
+  Params extends Schema = Schema<Record<string, unknown>>,
+  Handler extends HandlerOf<Params> = HandlerOf<Params>,
+>(
+  definition: MethodOptions<Params> & { stream?: false; result?: never; item?: never; handler: Handler },
+): MethodDefinition<Params> & { readonly '~handler'?: Handler }
 export function method<Params extends Schema = Schema<Record<string, unknown>>, Result extends Schema = Schema>(
   definition: MethodDefinition<Params, Result>,
 ): MethodDefinition<Params, Result>
-export function method<Params extends Schema = Schema<Record<string, unknown>>, Item extends Schema = Schema>(
-  definition: StreamDefinition<Params, Item>,
-): StreamDefinition<Params, Item>
+export function method<
+  Params extends Schema = Schema<Record<string, unknown>>,
+  Item extends Schema = Schema,
+  Yielded extends InputOf<Item> = InputOf<Item>,
+>(
+  definition: MethodOptions<Params, Schema, Item> & {
+    stream: true
+    result?: never
+    handler(params: OutputOf<Params>, call: MethodCall): AsyncIterable<Yielded> | Promise<AsyncIterable<Yielded>>
+  },
+): StreamDefinition<Params, Item> & { readonly '~handler'?: () => AsyncIterable<Yielded> }
 export function method(definition: AnyMethodDefinition): AnyMethodDefinition {
   return definition
 }

@@ -55,6 +55,25 @@ type MethodsOf<Source> =
         ? ClassMethods<Source>
         : never
 
+/** What the caller of a method without a `result` or `item` schema gets. `Module` is the type of the service's `main.ts`. */
+export type ResultOf<Module, Name extends string> = Module extends { default: { methods: Record<Name, infer Method> } }
+  ? '~handler' extends keyof Method
+    ? OutcomeOfHandler<NonNullable<Method['~handler']>>
+    : unknown
+  : Module extends
+        | { Run: { prototype: Record<Name, infer Handler> } }
+        | { default: { prototype: Record<Name, infer Handler> } }
+    ? OutcomeOfHandler<Handler>
+    : unknown
+
+type OutcomeOfHandler<Handler> = Handler extends (...args: never) => infer Returned
+  ? unknown extends Awaited<Returned>
+    ? Awaited<Returned>
+    : [Awaited<Returned>] extends [void]
+      ? unknown
+      : Outcome<Returned>
+  : unknown
+
 /**
  * A typed client for a service, including the targets of {@link ServiceProxy}. `Source` is the type of the `defineService` result or of the
  * service class.
@@ -68,7 +87,7 @@ export interface ServiceTasks<Methods> {
   readonly later: {
     readonly [Name in keyof Methods]: Methods[Name] extends (
       ...call: infer Call extends [unknown?, CallOptions?]
-    ) => unknown
+    ) => void
       ? (...call: KeptCall<Call>) => Promise<{ task: string }>
       : never
   }

@@ -1,4 +1,12 @@
 import type { Subject } from '../../base/cluster/identity.ts'
+import type {
+  ProjectTypes,
+  PublishedData,
+  RefusedFields,
+  SubscribedData,
+  Topic,
+  TopicPattern,
+} from './project-types.ts'
 import type { Schema } from './schema.ts'
 
 /** Metadata of an event, passed to its subscribers. */
@@ -29,7 +37,39 @@ export interface PublishOptions {
  * Publishes and subscribes to events within the service's environment. A subscription gets each event at most once: it is lost if the subscriber
  * exits, is unreachable or falls too far behind. If you cannot afford that, use a method with `on`.
  */
-export interface ServiceEvents<Event extends ServiceEvent = ServiceEvent> {
+export interface ServiceEvents<Event extends ServiceEvent = ServiceEvent> extends EventMethods<Event> {}
+
+type EventMethods<Event> = 'topics' extends keyof ProjectTypes ? ProjectEvents<Event> : AnyEvents<Event>
+
+type EventHandler<Data, Event> = (data: Data, event: Event) => void | Promise<void>
+
+/** With the file from `p2p types`. */
+interface ProjectEvents<Event> {
+  /** Publishes an event. If its topic is refused here, run `p2p types` again, or declare the topic in `Topics`. */
+  publish<Name extends Topic>(
+    topic: Name,
+    ...rest: object extends PublishedData<Name>
+      ? [data?: PublishedData<Name>, options?: PublishOptions]
+      : [data: PublishedData<Name>, options?: PublishOptions]
+  ): Promise<void>
+  /** Calls `handler` for each matching event that passes the schema. @returns a function that unsubscribes */
+  subscribe<Data, Input = unknown, Pattern extends TopicPattern = TopicPattern>(
+    pattern: Pattern,
+    handler: EventHandler<Data, Event>,
+    options: Omit<SubscribeOptions, 'data'> & {
+      data: Schema<Input, Data> & Record<RefusedFields<SubscribedData<Pattern>, Input>, 'has another type in the event'>
+    },
+  ): () => void
+  /** Calls `handler` for each matching event. @returns a function that unsubscribes */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
+  subscribe<Data = unknown, Pattern extends TopicPattern = TopicPattern>(
+    pattern: Pattern,
+    handler: EventHandler<unknown extends SubscribedData<Pattern> ? Data : SubscribedData<Pattern>, Event>,
+    options?: Omit<SubscribeOptions, 'data'> & { data?: never },
+  ): () => void
+}
+
+interface AnyEvents<Event> {
   /**
    * Publishes an event without waiting for its delivery.
    * @param topic dot-separated words of letters, digits, `_` and `-`; at most 128 characters
@@ -47,7 +87,7 @@ export interface ServiceEvents<Event extends ServiceEvent = ServiceEvent> {
    */
   subscribe<Data = unknown>(
     pattern: string,
-    handler: (data: Data, event: Event) => void | Promise<void>,
+    handler: EventHandler<Data, Event>,
     options?: SubscribeOptions<Data>,
   ): () => void
 }

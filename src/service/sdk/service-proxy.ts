@@ -1,4 +1,5 @@
 import type { Subject } from '../../base/cluster/identity.ts'
+import type { Generated } from './project-types.ts'
 
 /** Options for a single call through the proxy. */
 export interface CallOptions {
@@ -53,9 +54,11 @@ export interface LaterOptions extends Pick<CallOptions, 'subject' | 'signal'> {
  *
  * Calls made from inside a method inherit its subject, deadline, trace ID and cancellation.
  */
-export interface ServiceProxy {
-  // Services and methods are known only at run time, and a narrower type would force strict code to check that each one exists. Use
-  // `ServiceClient` to get types for a service whose source is available.
+export interface ServiceProxy extends Generated<'services', AnyServices> {}
+
+interface AnyServices {
+  // Services and methods are known only at run time, and a narrower type would force strict code to check that each one exists. The
+  // file from `p2p types` replaces this type.
   // oxlint-disable-next-line typescript/no-explicit-any
   readonly [service: string]: any
 }

@@ -26,7 +26,7 @@ test("the shop's production and staging each keep their own stock, tasks and inv
   const cwd = join(home.directory, 'shop')
   copyShop(cwd)
   const run = p2pRunner({ cwd, env: { XDG_CONFIG_HOME: join(home.directory, 'xdg') } })
-  assert.match(await run('test'), /pass 6\n/)
+  assert.match(await run('test'), /pass 8\n/)
 
   const { cluster, port } = await startVisitedNode(t)
   await run('login', '--credential-file', cluster.operatorFile)
@@ -81,6 +81,6 @@ test("the shop's production and staging each keep their own stock, tasks and inv
     assert.match(await order(port, host, 'lamp'), /^409 .*sold out/)
   }
 
-  const types = await run('types', 'stock', '--environment', 'staging')
+  const types = await run('types', 'stock', '--environment', 'staging', '--running')
   assert.match(types, /readonly stock: OnNodes<ShopStagingStock>[^]*reserve\(/)
 })

@@ -85,12 +85,12 @@ test('types the keys of p2p.yaml with the services of the chosen environment', a
   node.answers['GET /services/library'] = { body: { ...details('library', [LEND]), private_method_details: [TAIL] } }
   node.answers['GET /services/shop-staging-books'] = { body: details('shop-staging-books', [LEND]) }
 
-  const production = await user.run('types')
+  const production = await user.run('types', '--running')
   assert.match(production.output, /readonly books: OnNodes<Library>\n {2}readonly library: OnNodes<Library>/)
   assert.match(production.output, /tail\(/)
   assert.match(production.stderr, /no types for till: not running in shop\./)
 
-  const staging = await user.run('types', 'books', '--environment', 'staging')
+  const staging = await user.run('types', 'books', '--environment', 'staging', '--running')
   assert.match(staging.output, /readonly books: OnNodes<ShopStagingBooks>/)
   assert.doesNotMatch(staging.output, /library/i)
 })

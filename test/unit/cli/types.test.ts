@@ -87,7 +87,10 @@ test('requires the parameters if any of them is required, whatever its name', ()
   for (const name of ['n', '$', 'id', 'two words', 'why?', 'a": b']) {
     const isRequired = (schema: z.ZodType): boolean => {
       const params = z.toJSONSchema(z.object({ [name]: schema }), { io: 'input' }) as ApiJsonSchema
-      return details('a', [{ params }]).method_details.map(methodMember).join('').includes('(params: ')
+      return details('a', [{ params }])
+        .method_details.map((method) => methodMember(method))
+        .join('')
+        .includes('(params: ')
     }
     assert.deepEqual([z.int(), z.int().optional(), z.int().default(1)].map(isRequired), [true, false, false], name)
   }

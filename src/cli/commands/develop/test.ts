@@ -1,12 +1,17 @@
-import { existsSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
-import { CliError, usageError } from '../../../base/errors.ts'
+import { CliError, messageOf, usageError } from '../../../base/errors.ts'
 import { hasPythonService } from '../../../builds/detect/detect-service.ts'
 import { type Child, startChild } from '../../../platform/os/index.ts'
 import { pythonDirectory } from '../../../platform/release-files.ts'
+import { LOCAL_ENVIRONMENT } from '../../../project-file/develop/local-file.ts'
+import { findLocalProject } from '../../../project-file/project/local-project.ts'
 import { requireFolder } from '../../../project-file/service/service-folder.ts'
 import { linkPackage } from '../../develop/link-package.ts'
+import { withTestDatabases } from '../../test/test-databases.ts'
+import { RESET_HOOK } from '../../test/test-listeners.ts'
+import { refreshTypes } from '../../typescript/types-file.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { withInterruption } from '../../../client/interruption.ts'
 import { type ActionWrapper, type FlagsOf, inspectOption } from '../../../client/options.ts'
@@ -26,6 +31,9 @@ const PACKAGES_ADVICE = `Tests do not install requirements.txt. If a module is m
  */
 const TEST_FILES = ['*.test', '*-test', '*_test', 'test-*', 'test', 'test/**/*'].map((name) => `**/${name}.?(c|m)[jt]s`)
 
+type Flags = FlagsOf<typeof testCommand>
+type Variables = Readonly<Record<string, string>>
+
 export function register(command: Command, wrap: ActionWrapper): void {
   testCommand(command).action(wrap(test))
 }
@@ -34,48 +42,73 @@ const testCommand = (command: Command) =>
   command
     .argument('[directory]')
     .option('-w, --watch', 'rerun the tests on every save, until Ctrl-C')
+    .option('--no-database', "do not give the tests the project's empty, migrated PostgreSQL")
     .addOption(inspectOption('wait for a debugger to attach (default port: 9229)'))
     .addHelpText('after', '\nExamples:\n  p2p test\n  p2p test ./shop --watch\n')
 
 /** `p2p test [DIR]`: runs a service's tests with the Node.js test runner, or with Python's unittest. @returns the runner's exit code */
-async function test(
-  cli: CliContext,
-  directory: string | undefined,
-  flags: FlagsOf<typeof testCommand>,
-): Promise<number> {
+async function test(cli: CliContext, directory: string | undefined, flags: Flags): Promise<number> {
   const shown = directory ?? '.'
   requireFolder(cli, shown)
-  const folder = resolve(cli.workingDirectory, shown)
-  if (hasPythonService(folder)) return testPython(cli, folder, flags)
+  const folder = realpathSync(resolve(cli.workingDirectory, shown))
 
+  const isPython = hasPythonService(folder)
+  const unsupported = (['watch', 'inspect'] as const).find((flag) => flags[flag] !== undefined)
+  if (isPython && unsupported) throw usageError(`--${unsupported} applies only to tests in TypeScript. Remove it`)
+
+  // In CI, an outdated file is for "p2p types --check" to find.
+  if (!cli.environment['CI']) await updateTypes(cli, folder)
+
+  const runTests = (variables: Variables): Promise<number> =>
+    isPython ? testPython(cli, folder, variables) : testTypeScript(cli, folder, flags, variables)
+
+  const written = flags.database ? findLocalProject(cli, folder) : undefined
+  const hasLocal = written?.environments.includes(LOCAL_ENVIRONMENT)
+  const project = hasLocal ? findLocalProject(cli, folder, LOCAL_ENVIRONMENT) : written
+
+  // The test runner receives Ctrl-C too, so wait for the runner to exit before this process does.
+  return withInterruption(cli, (signal) =>
+    project ? withTestDatabases(cli, { project, folder, signal }, runTests) : runTests({}),
+  )
+}
+
+/** A service that does not load must not keep the others from being tested. */
+async function updateTypes(cli: CliContext, folder: string): Promise<void> {
+  try {
+    for (const file of await refreshTypes(cli, folder)) cli.stderr.write(`Updated ${file}\n`)
+  } catch (error) {
+    cli.stderr.write(`warning: the types were not updated. ${messageOf(error)}\n`)
+  }
+}
+
+function testTypeScript(cli: CliContext, folder: string, flags: Flags, variables: Variables): Promise<number> {
   linkPackage(folder)
   // Remove this variable. Otherwise, the new test runner would behave as if it were a test file started by another runner.
-  const { NODE_TEST_CONTEXT: _inherited, ...env } = cli.environment
+  const { NODE_TEST_CONTEXT: _inherited, ...env } = { ...cli.environment, ...variables }
   const args = [
     // In a clone that has not been built, `p2p` runs from source, so the tests must import p2p-core from source too.
     ...process.execArgv.filter((argument) => argument === '--conditions=source'),
     '--import',
     'p2p-core/decorators',
     '--test',
+    // The tests share the database, so their files take turns.
+    ...('P2P_TEST_RESET' in variables ? ['--test-concurrency=1', ...importOf(RESET_HOOK)] : []),
     ...(flags.inspect ? inspectorArgs(flags.inspect === true ? INSPECT_PORT : flags.inspect) : []),
     ...(flags.watch === true ? ['--watch'] : []),
     ...TEST_FILES,
   ]
-  return exitCodeOf(cli, startChild(process.execPath, args, { cwd: folder, env, stdio: 'inherit' }))
+  return exitCodeOf(startChild(process.execPath, args, { cwd: folder, env, stdio: 'inherit' }))
 }
 
-async function testPython(cli: CliContext, folder: string, flags: FlagsOf<typeof testCommand>): Promise<number> {
-  const unsupported = (['watch', 'inspect'] as const).find((flag) => flags[flag] !== undefined)
-  if (unsupported) throw usageError(`--${unsupported} applies only to tests in TypeScript. Remove it`)
-
+async function testPython(cli: CliContext, folder: string, variables: Variables): Promise<number> {
   const PYTHONPATH = [pythonDirectory(), cli.environment['PYTHONPATH']].filter(Boolean).join(delimiter)
-  const env = { ...cli.environment, PYTHONPATH }
+  const env = { ...cli.environment, ...variables, PYTHONPATH }
   const ownPython = join(folder, '.venv/bin/python3')
   const hasEnvironment = existsSync(ownPython)
   const python = hasEnvironment ? ownPython : 'python3'
 
-  const child = startChild(python, ['-B', '-m', 'unittest'], { cwd: folder, env, stdio: 'inherit' })
-  const code = await exitCodeOf(cli, child).catch((error: unknown) => {
+  const child = startChild(python, ['-B', '-m', 'layers._unittest'], { cwd: folder, env, stdio: 'inherit' })
+  const code = await exitCodeOf(child).catch((error: unknown) => {
     throw new CliError('P2P_CLI_TOOL_FAILED', 'Cannot run python3. Install Python 3.9 or later', {}, { cause: error })
   })
 
@@ -83,9 +116,8 @@ async function testPython(cli: CliContext, folder: string, flags: FlagsOf<typeof
   return code
 }
 
-async function exitCodeOf(cli: CliContext, child: Child): Promise<number> {
-  // The test runner receives Ctrl-C too, so wait for the runner to exit before this process does.
-  const { code } = await withInterruption(cli, () => child.exited)
+async function exitCodeOf(child: Child): Promise<number> {
+  const { code } = await child.exited
   return code ?? KILLED_BY_SIGNAL
 }
 
@@ -103,6 +135,9 @@ beforeEach(() => {
 
 /** Runs all tests in one process that waits for the debugger and pauses before the first test. */
 function inspectorArgs(port: number): string[] {
-  const pause = `data:text/javascript,${encodeURIComponent(PAUSE)}`
-  return [`--inspect-wait=127.0.0.1:${port}`, '--test-isolation=none', '--import', pause]
+  return [`--inspect-wait=127.0.0.1:${port}`, '--test-isolation=none', ...importOf(PAUSE)]
+}
+
+function importOf(source: string): string[] {
+  return ['--import', `data:text/javascript,${encodeURIComponent(source)}`]
 }

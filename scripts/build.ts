@@ -314,6 +314,8 @@ async function buildProgram(): Promise<void> {
         index: join(root, 'src/index.ts'),
         service: join(root, 'src/service/sdk/index.ts'),
         decorators: join(root, 'src/service/decorators.ts'),
+        script: join(root, 'src/service/script.ts'),
+        'script-host': join(root, 'bin/script-host.ts'),
         testing: join(root, 'src/testing/index.ts'),
         'backup-process': join(root, 'src/node/backup/process.ts'),
         'build-tool': join(root, 'src/builds/tool/main.ts'),

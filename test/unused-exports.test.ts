@@ -13,6 +13,7 @@ const PUBLIC = new Set([
   'src/index.ts',
   'src/service/sdk/index.ts',
   'src/service/decorators.ts',
+  'src/service/script.ts',
   'src/testing/index.ts',
 ])
 

@@ -98,6 +98,16 @@ export function pushClient(): { command: string[]; readable: string[] } {
   return { command, readable: buildTool().readable }
 }
 
+/** Returns the command that runs the script of `p2p exec --script`, and the files that it needs. */
+export function scriptHost(isPython: boolean): { command: string[]; readable: string[] } {
+  if (isPython)
+    return { command: ['python3', '-B', join(pythonDirectory(), 'script_host.py')], readable: [pythonDirectory()] }
+
+  const entry = isSource ? new URL('../../bin/script-host.ts', here) : new URL('script-host.js', dist)
+  const command = [process.execPath, ...serviceProcessEntry().nodeArgs, fileURLToPath(entry)]
+  return { command, readable: buildTool().readable }
+}
+
 /** Returns the command that reads a catalogue of templates, and the files that it needs. */
 export function templateTool(): { command: string[]; readable: string[] } {
   const entry = isSource ? new URL('../templates/tool/main.ts', here) : new URL('template-tool.js', dist)

@@ -14,6 +14,7 @@ import type { ServiceContract } from '../service/definition/descriptor.ts'
 import type { Manifest } from '../service/definition/manifest.ts'
 import type { CheckedPage, NodePageReport, VisitRequest } from '../base/services/pages.ts'
 import type { ChildExit } from '../platform/os/index.ts'
+import type { Script } from './contract/script.ts'
 
 /** Everything needed to run a service on a node. */
 export interface ServiceSpec {
@@ -24,8 +25,8 @@ export interface ServiceSpec {
   folder: string
   /** Set if a node has built the program: `folder`, or the workspace that contains it, which the program can read too. */
   root?: string | undefined
-  /** Set if `p2p dev` runs a deployed service in the user's own folder. `path` has the directories that come first in its PATH. */
-  source?: { path: readonly string[] }
+  /** Set if `p2p dev` runs a deployed service in the user's own folder. `path` has the directories that come first in its PATH, and `siblings` the local packages of a Python service. */
+  source?: { path: readonly string[]; siblings?: readonly string[] | undefined }
   /** Set if each run may write to `root`, through an overlay of its own. */
   isFolderWritable?: true
   kind: ServiceKind
@@ -183,6 +184,8 @@ export interface HostCommand {
   env?: Readonly<Record<string, string>>
   /** Whether this is a release command, whose output is also written to the service's log. */
   isRelease?: boolean
+  /** Runs in place of `command`, with `args` as its arguments. */
+  script?: Script | undefined
   /** Set by a caller that masks the output itself. It learns the secrets that only this node knows. */
   mask?: SecretMask
   /**

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { finished, Readable } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
@@ -44,7 +45,7 @@ export function registerExecRoute(app: App, needs: RouteNeeds): void {
     operationId: 'runCommand',
     summary: "Run a command with a service's directory, configuration, secrets and permissions",
     description:
-      "The response is newline-delimited JSON (application/x-ndjson). It contains the command's output in base64, sent as it is produced, followed by `exit_code`. The command is killed if the connection closes. The command is recorded in the audit log, without the service's secrets and recognisable passwords.",
+      "The response is newline-delimited JSON (application/x-ndjson). It contains the command's output in base64, sent as it is produced, followed by `exit_code`. The command is killed if the connection closes. The command is recorded in the audit log, without the service's secrets and recognisable passwords. A script is recorded with its path and SHA-256.",
     params: z.object({ name: SERVICE_NAME }),
     body: RUN_COMMAND_BODY,
     response: { 200: COMMAND_EVENT },
@@ -52,7 +53,13 @@ export function registerExecRoute(app: App, needs: RouteNeeds): void {
       const { name } = request.params
       const { node, ...command } = request.body
       const caller = commandCaller(needs, request.rights, name)
-      const note = recordedCommand(command.command, name, secrets)
+      const { script, attach } = command
+      if (script && attach?.terminal) throw new RpcError('P2P_RPC_INVALID_PARAMS', 'A script cannot have a terminal')
+
+      // The digest comes first, because a long note is cut.
+      const note = script
+        ? `script sha256:${hash('sha256', script.source)} ${recordedCommand([script.path, ...command.command.slice(1)], name, secrets)}`
+        : recordedCommand(command.command, name, secrets)
       return streamCommand(needs, { service: name, node, command, note, caller }, request, reply)
     },
   })

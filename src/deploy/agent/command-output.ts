@@ -23,7 +23,7 @@ export interface CommandNeeds {
 export async function* commandOutput(
   { clock, random, host, running }: CommandNeeds,
   service: string,
-  { command, timeout_seconds: seconds, attach }: ServiceCommand,
+  { command, timeout_seconds: seconds, attach, script }: ServiceCommand,
   gone: AbortSignal,
 ): AsyncGenerator<CommandEvent> {
   const { env, words } = attach?.terminal ? inTerminal(command, attach.terminal) : { env: {}, words: command }
@@ -57,7 +57,7 @@ export async function* commandOutput(
   if (id !== undefined) emit({ run: id })
   const [program = '', ...args] = words
   const terminal = attach?.terminal && { ...attach.terminal, command }
-  const request = { command: program, args, env, terminal, signal: ending.signal, takeOutput }
+  const request = { command: program, args, env, terminal, script, signal: ending.signal, takeOutput }
   const run = host
     .runCommand(service, {
       ...request,

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
+import { SCRIPT } from '../../runtime/contract/script.ts'
 
 /** Maximum run time of a `p2p exec` command. */
 export const COMMAND_SECONDS_MAX = 86_400
@@ -12,6 +13,10 @@ export const SERVICE_COMMAND = z.strictObject({
   command: z.array(z.string().max(WORD_LENGTH_MAX)).min(1).max(WORDS_MAX).register(SCHEMA_DOCS, {
     description:
       "The program (as in a manifest's `exec.command`) and its arguments. They are not interpreted by a shell",
+  }),
+  script: SCRIPT.optional().register(SCHEMA_DOCS, {
+    description:
+      "A script that runs with the SDK, as the service. `command` is then the script's name and its arguments. It cannot have a terminal",
   }),
   timeout_seconds: z.int().min(1).max(COMMAND_SECONDS_MAX).default(COMMAND_SECONDS).register(SCHEMA_DOCS, {
     description: 'The command is killed after this many seconds',

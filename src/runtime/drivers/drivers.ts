@@ -24,6 +24,7 @@ import { MemoryWatch } from '../processes/memory-watch.ts'
 import { ProcessTable } from '../processes/process-table.ts'
 import type { ExecResult, ExecRequest, Driver, InstanceRun, RunSpec } from './instance-run.ts'
 import { execCommand } from './exec-command.ts'
+import { runScript } from './script-command.ts'
 import { transpiledDirectoryOf } from '../processes/service-directories.ts'
 import { systemTools } from '../processes/system-tools.ts'
 import { ThreadDriver } from './thread-driver.ts'
@@ -99,6 +100,11 @@ export class Drivers {
    * @see execCommand
    */
   async execCommand(runSpec: RunSpec, request: ExecRequest, run?: InstanceRun): Promise<ExecResult> {
+    const { script } = request
+    if (script && runSpec.spec.kind === 'container') {
+      const message = `${runSpec.spec.name} is a container, which cannot run a script. Choose another service of its project`
+      throw new RpcError('P2P_SERVICE_START_FAILED', message)
+    }
     if (run?.container) return run.container.run(request)
     const { options, processes } = this.#outsideOf(runSpec.spec.name)
     this.#recordGrants(runSpec.spec)
@@ -108,10 +114,14 @@ export class Drivers {
       (await this.#pythonOf(runSpec.spec.name).importPath(runSpec.spec, request.signal))
     const id = `${runSpec.id}.${++this.#commands}`
     const uses = new RunUses(this.#needs.uses, runSpec.spec, request.mask)
+    const needs = { ...this.#needs, processes }
+    const place = { order: { ...runSpec, uses, pythonPath }, id }
     const exit =
       runSpec.spec.kind === 'container'
         ? runInNewContainer(this.#containerNeeds(runSpec.spec.name), { ...runSpec, uses }, request)
-        : execCommand({ ...this.#needs, processes }, options, { order: { ...runSpec, uses, pythonPath }, id }, request)
+        : script
+          ? runScript(needs, options, place, { ...request, script })
+          : execCommand(needs, options, place, request)
     return exit.finally(() => uses.release())
   }
 

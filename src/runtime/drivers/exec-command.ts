@@ -12,12 +12,13 @@ import type { ExecResult, ExecRequest, RunSpec } from './instance-run.ts'
 /**
  * Runs a command to completion with a service's directory, settings, secrets and permissions.
  * @param id separate from the instance's ID, so that the command is not killed with the instance
+ * @param spawn starts the process
  * @throws {RpcError} P2P_SERVICE_START_FAILED if the command cannot be run; the abort reason
  */
 export async function execCommand(
   driverNeeds: DriverNeeds & { processes: ProcessTable },
   { stateDirectory }: DriverOptions,
-  { order, id }: { order: RunSpec; id: string },
+  { order, id, spawn = spawnProcess }: { order: RunSpec; id: string; spawn?: typeof spawnProcess },
   request: ExecRequest,
 ): Promise<ExecResult> {
   const { files, processes } = driverNeeds
@@ -38,7 +39,7 @@ export async function execCommand(
     const program = setting.beside(command, isRelease ? setting.releaseCommandArguments(args) : args)
     const own = { ...program, env: { ...program.env, ...env } }
     const takeOutput = isRelease ? take : request.takeOutput
-    const child: SpawnedProcess = await spawnProcess(needs, {
+    const child: SpawnedProcess = await spawn(needs, {
       ...own,
       instance: id,
       log,

@@ -24,6 +24,7 @@ export interface ExecRequest {
   /** Whether this is a release command, whose output is also written to the service's log. */
   isRelease?: boolean | undefined
   terminal?: HostCommand['terminal']
+  script?: HostCommand['script']
   /** Masks the output that is logged or kept, but not what `takeOutput` receives. */
   mask?: SecretMask | undefined
   /** Ports of the service's instance. */

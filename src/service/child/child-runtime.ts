@@ -78,6 +78,11 @@ export class ChildRuntime {
     this.#channel.closed.addEventListener('abort', () => this.#isExiting || needs.exit(1), { once: true })
   }
 
+  /** The number of the service's own calls that have not ended. */
+  get callsInFlight(): number {
+    return this.#link.pending
+  }
+
   /** Exits after an uncaught exception, because the service's state can no longer be trusted. */
   crashed(error: unknown): void {
     if (this.#isExiting) return

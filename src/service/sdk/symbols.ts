@@ -13,3 +13,5 @@ export const SERVICE_METHOD: unique symbol = Symbol.for('p2p-core.service-method
 export const SERVICE_ERROR: unique symbol = Symbol.for('p2p-core.service-error') as never
 /** Key of the method that attaches the runtime to a service object. */
 export const ATTACH: unique symbol = Symbol.for('p2p-core.attach') as never
+/** The key in `globalThis` of the runtime that `p2p-core/script` exports. */
+export const SCRIPT_RUNTIME: unique symbol = Symbol.for('p2p-core.script-runtime') as never

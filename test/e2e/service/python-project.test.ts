@@ -131,7 +131,7 @@ test('Python services are created, tested, built, deployed, called and updated',
       await logged('orders', /confirmed lamp/)
       const output = await logged('stock', /release sees 7/)
       assert.equal(output.includes('Installing the packages'), !build)
-      assert.match(await failure('call', `${name}-stock/reserve`, 'item=a'), /has no method "reserve"/)
+      assert.match(await failure('call', `${name}-stock/reserve`, 'item=a'), /stock\/reserve is private/)
       assert.equal(await call(`${name}-stock/random`), await call(`${name}-stock/random`))
 
       assert.deepEqual(await call(`${name}-stock/look`, `path=${cluster.operatorFile}`), [false, ['lo']])

@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import type { ApiMethodDetails } from '../../../api/types.ts'
 import { didYouMean } from '../../../base/text/did-you-mean.ts'
-import { CliError, messageOf, usageError } from '../../../base/errors.ts'
+import { CliError, codeOf, messageOf, RpcError, usageError } from '../../../base/errors.ts'
 import { parseExactJson } from '../../../base/json/exact-number.ts'
 import { describeJsonError } from '../../../base/json/json-text.ts'
 import { parseDuration } from '../../../config/duration.ts'
@@ -14,7 +14,7 @@ import { methodHelp } from '../../params/method-help.ts'
 import { paramsFrom } from '../../params/params-from.ts'
 import { callMethod, TIMEOUT_MS_MAX } from '../../../client/session/call-method.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
-import { findService } from '../../../client/session/find-service.ts'
+import { type DescribedService, findService } from '../../../client/session/find-service.ts'
 
 type CallFlags = FlagsOf<typeof callCommand>
 
@@ -87,7 +87,14 @@ async function call(cli: CliContext, typed: string, flags: CallFlags): Promise<v
     : parseParams(flags.params)
   const writeBytes = (value: unknown): void => void cli.output.write(bytesOf(name, value))
   const write = flags.bytes ? writeBytes : await itemWriter(cli, flags.output)
-  const result = await callMethod(session, { method: name, params, node: flags.node, timeoutMs }, write)
+  const request = { method: name, params, node: flags.node, timeoutMs }
+  const result = await callMethod(session, request, write).catch(async (error: unknown) => {
+    if (!/^P2P_RPC_(METHOD_NOT_FOUND|ACCESS_DENIED)$/.test(codeOf(error) ?? '')) throw error
+    // Nodes advertise only their public methods, so one that does not run the service takes a private method for a missing one.
+    const described = await findService(session, service, flags.node, true).catch(() => undefined)
+    const message = described && privateMethodText(described, method)
+    throw message ? new RpcError('P2P_RPC_ACCESS_DENIED', message, { method: name }, { cause: error }) : error
+  })
   if (result === undefined) return
   if (flags.bytes) return writeBytes(result)
   // A result can have any shape, so print JSON instead of a table.
@@ -137,13 +144,23 @@ async function describe(
   method: string,
   node: string | undefined,
 ): Promise<ApiMethodDetails> {
-  const { method_details: methods } = await findService(session, service, node)
+  const described = await findService(session, service, node, true)
+  const { method_details: methods } = described
   const found = methods.find((candidate) => candidate.name === method)
   if (found) return found
+
+  const refusal = privateMethodText(described, method)
+  if (refusal) throw new RpcError('P2P_RPC_ACCESS_DENIED', refusal, { method: `${service}/${method}` })
+
   const names = methods.map((candidate) => candidate.name)
   const suggestion = didYouMean(method, names)
   const more =
     suggestion === undefined ? `available methods: ${names.join(', ') || 'none'}` : `did you mean ${suggestion}?`
-  const hint = 'Users can call only methods that have "public: true", or public=True in Python'
-  throw usageError(`Service ${service} has no method "${method}"; ${more}\n${hint}`)
+  throw usageError(`Service ${service} has no method "${method}"; ${more}`)
+}
+
+/** @returns undefined unless the method is private */
+function privateMethodText({ info, private_method_details: methods }: DescribedService, method: string) {
+  if (!methods?.some(({ name }) => name === method)) return undefined
+  return `${info.name}/${method} is private, so only services can call it. Call it from a script, with p2p exec ${info.name} --script FILE, or give it "public: true" (public=True in Python)`
 }

@@ -5,6 +5,7 @@ import { COMMAND_SECONDS_MAX } from '../../../deploy/contract/service-command.ts
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'
+import { DEVELOPMENT_PROFILE, nameInDevelopment } from '../../develop/development-name.ts'
 import { attachment, followCommand } from './follow-command.ts'
 
 type ExecFlags = FlagsOf<typeof execCommand>
@@ -14,8 +15,12 @@ export function register(command: Command, wrap: ActionWrapper): void {
 }
 
 const execCommand = (command: Command) =>
-  withConnection(command.arguments('<service> <command...>'))
+  withConnection(command.arguments('<service> [command...]'))
     .usage('<service> [options] -- <command…>')
+    .option(
+      '--script <file>',
+      'run this TypeScript or Python file as the service, with the words after -- as its arguments',
+    )
     .option('--node <id>', 'node to run on (default: a node where the service is healthy)')
     .option('--timeout <duration>', 'kill the command after this long (default: 1h)')
     .option('-i, --interactive', 'forward keyboard input (piped or redirected input is always forwarded)')
@@ -26,16 +31,27 @@ const execCommand = (command: Command) =>
 The command is recorded in the audit log. For variables and pipes, use a shell: -- sh -c '…'.
 p2p exec exits with the command's exit code.
 
+A script gets the service's packages, variables and databases. It can call the project's
+private methods, queue tasks and publish events:
+  import { events, proxy } from 'p2p-core/script'
+  from layers.script import events, proxy, run_async
+
 Examples:
   p2p exec shop -- node migrate.js
   p2p exec postgres -- sh -c 'pg_dump -h "$PGDATA" orders' > orders.sql
   p2p exec postgres -- sh -c 'psql -h "$PGDATA" orders' < orders.sql
   p2p exec -t shop -- sh
+  p2p exec shop-billing --script scripts/refund.ts -- 1042
 `,
     )
 
 /** `p2p exec SERVICE -- COMMAND` @returns the exit code of the command */
-async function exec(cli: CliContext, service: string, command: string[], flags: ExecFlags): Promise<number> {
+async function exec(cli: CliContext, typed: string, words: string[], flags: ExecFlags): Promise<number> {
+  if (flags.script === undefined && words.length === 0)
+    throw usageError(`No command given. Run p2p exec ${typed} -- COMMAND, or p2p exec ${typed} --script FILE`)
+  if (flags.script !== undefined && flags.terminal)
+    throw usageError('A script cannot have a terminal. To answer its prompts, use --interactive')
+
   const timeoutMs = flags.timeout === undefined ? undefined : parseDuration(flags.timeout)
   const isInRange = timeoutMs !== undefined && timeoutMs >= 1_000 && timeoutMs <= COMMAND_SECONDS_MAX * 1_000
   if (flags.timeout !== undefined && !isInRange) {
@@ -45,9 +61,16 @@ async function exec(cli: CliContext, service: string, command: string[], flags: 
     throw usageError('--terminal requires stdin to be a terminal. Omit --terminal to pipe input to the command')
   }
   const session = await connect(cli, flags)
+  const service = flags.profile === DEVELOPMENT_PROFILE ? await nameInDevelopment(session, typed) : typed
+  // Only a script needs the parser of p2p.yaml.
+  const script =
+    flags.script === undefined
+      ? undefined
+      : await (await import('./script-file.ts')).readScript(cli, flags.script, service)
   const attach = attachment(cli, flags)
   const body = {
-    command,
+    command: script ? [script.path, ...words] : words,
+    script,
     attach,
     ...(flags.node !== undefined && { node: flags.node }),
     ...(timeoutMs !== undefined && { timeout_seconds: Math.ceil(timeoutMs / 1_000) }),

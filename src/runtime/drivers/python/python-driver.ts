@@ -1,5 +1,5 @@
 import { existsSync, realpathSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { RpcError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import { pythonDirectory } from '../../../platform/release-files.ts'
@@ -13,6 +13,7 @@ import { PROCESSES_MAX } from '../../../service/definition/manifest.ts'
 import { causeOf, isOutOfMemory, programExitText } from '../../processes/exit-text.ts'
 import type { ServiceLog } from '../../processes/output/service-log.ts'
 import type { ProcessTable } from '../../processes/process-table.ts'
+import { installationOf, isVenv } from '../../processes/program-installation.ts'
 import { servicePath } from '../../processes/service-path.ts'
 import { type SpawnedProcess, type SpawnRequest, spawnProcess } from '../../processes/spawn-process.ts'
 import { findCommand, systemTools } from '../../processes/system-tools.ts'
@@ -69,6 +70,8 @@ export class PythonDriver implements Driver {
    */
   async install(spec: ServiceSpec, signal: AbortSignal | undefined): Promise<string | undefined> {
     signal?.throwIfAborted()
+    if (developersPython(spec) !== undefined) return undefined
+
     const aborted = Promise.withResolvers<never>()
     const abort = (): void => aborted.reject(signal?.reason)
     signal?.addEventListener('abort', abort)
@@ -113,11 +116,12 @@ export class PythonDriver implements Driver {
     const { spec, id, mask } = runSpec
     const { memoryMb, cpus, processes = PROCESSES_MAX } = spec.manifest.limits ?? {}
     const root = spec.root && realpathSync(spec.root)
-    const built = root === undefined ? [] : builtPath(load.folder, root)
+    const built = root === undefined ? (spec.source?.path ?? []) : builtPath(load.folder, root)
     const path = [...built, ...(packages === undefined ? [] : [join(packages, 'bin')]), servicePath()].join(delimiter)
     const environment = join(load.folder, PYTHON_PACKAGES)
     const python = findCommand('python3', load.folder, path) ?? nodePython()
     const own = pythonDirectory()
+    const ofDeveloper = spec.source ? [...installationOf(python, path, () => true), ...(spec.source.siblings ?? [])] : []
 
     return {
       instance: id,
@@ -130,7 +134,7 @@ export class PythonDriver implements Driver {
         ...(await childConfinement(this.#options.stateDirectory, spec, load)),
         executable: python,
         mainExecutable: nodePython(),
-        program: [own, root, packages].filter((each) => each !== undefined),
+        program: [...[own, root, packages].filter((each) => each !== undefined), ...ofDeveloper.filter((each) => existsSync(each))],
       },
       limits: { memoryMb, cpus, processes },
       lease: spec.lease,
@@ -152,7 +156,7 @@ export class PythonDriver implements Driver {
 }
 
 /** Starts a Python process through `spawn`, and connects it to a `ChildRuntime` in this process. @returns also the channel to that runtime */
-async function linkPython(
+export async function linkPython(
   { clock, random }: Pick<PythonDriverNeeds, 'clock' | 'random'>,
   { spec, id }: RunSpec,
   {
@@ -198,6 +202,12 @@ async function linkPython(
     },
   })
   return { child, channel: toRuntime, web }
+}
+
+/** Under `p2p dev`, returns the Python of a virtual environment that already has the service's packages. */
+function developersPython({ source, folder }: ServiceSpec): string | undefined {
+  const environments = source?.path.filter((directory) => isVenv(dirname(directory))) ?? []
+  return environments.length === 0 ? undefined : findCommand('python3', folder, environments.join(delimiter))
 }
 
 /** @throws {RpcError} P2P_SERVICE_START_FAILED */

@@ -30,9 +30,9 @@ export async function inSourceFolder(
   if (!existsSync(file)) return bundled
 
   await development.admit(bundled, digest, signal)
-  const { folder, path } = JSON.parse(readFileSync(file, 'utf8')) as SourceLink
+  const { folder, path, siblings } = JSON.parse(readFileSync(file, 'utf8')) as SourceLink
   const config = { ...bundled.config, ...development.configOf(folder) }
-  const spec: ServiceSpec = { ...bundled, folder, source: { path }, config, nodeEnv: 'development' }
+  const spec: ServiceSpec = { ...bundled, folder, source: { path, siblings }, config, nodeEnv: 'development' }
 
   // The debugger is that of Node.js.
   const inspectPort = spec.kind === 'exec' || spec.manifest.pythonService ? undefined : development.inspectPortOf(spec)

@@ -5,15 +5,23 @@ import { findPackage, type PlacedPackage, readPackageJson } from './installed-pa
 import type { PackageUse } from './source-imports.ts'
 
 /** @throws {DeployError} P2P_BUNDLE_DEPENDENCY if the service imports a package that is not installed */
-export function checkInstalled(folder: string, used: ReadonlyMap<string, PackageUse>): void {
+export function checkInstalled(folder: string, used: ReadonlyMap<string, PackageUse>, isAfterBuild: boolean): void {
   for (const [name, { file, isOptional }] of used) {
     if (isOptional || findPackage(folder, name) !== undefined) continue
+    if (isAfterBuild) throw unlistedPackageError(folder, file, name)
+
     const remedy =
       findInParents(folder, '.pnp.cjs') === undefined
-        ? 'Add it to "dependencies" in package.json and run "npm install", or the equivalent for your package manager. To let a node do that, as a push must, set "build: true" in p2p.yaml.'
+        ? 'Add it to "dependencies" in package.json and run "npm install", or the equivalent for your package manager. To let a node do that, set "build: true" in p2p.yaml.'
         : 'Yarn Plug\'n\'Play stores packages in archives. Set "nodeLinker: node-modules" in .yarnrc.yml and run "yarn install".'
     throw refusalError('not-installed', relative(folder, file), `imports "${name}", which is not installed. ${remedy}`)
   }
+}
+
+/** @param file the file that imports the package */
+export function unlistedPackageError(folder: string, file: string, name: string): Error {
+  const sentence = `imports "${name}", which a build does not install. Add it to "dependencies" in package.json.`
+  return refusalError('not-installed', relative(folder, file), sentence)
 }
 
 /**

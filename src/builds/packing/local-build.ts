@@ -17,6 +17,8 @@ export interface LocalBuild {
   nodes(): Promise<readonly TargetNode[]>
 }
 
+export type PackedFolder = Pick<LocalBuild, 'folder' | 'manifest' | 'files'>
+
 export interface TargetNode {
   nodeId: string
   platform?: string | undefined
@@ -39,7 +41,7 @@ export interface BuildFinding {
 const TEXT_BYTES_MAX = 16 * 1_024 * 1_024
 
 /** Whether a program's commands start Node.js. Other apps have a package.json only to build their assets. */
-export function runsNode({ folder, manifest }: LocalBuild): boolean {
+export function runsNode({ folder, manifest }: PackedFolder): boolean {
   const commands = commandTexts(folder, manifest).join('\n')
   return (
     manifest.exec !== undefined && /(?<![\w.-])(node|npm|npx|yarn|pnpm|tsx|next)(?![\w.-])|node_modules/.test(commands)
@@ -59,7 +61,7 @@ const IMPORT = /\b(?:require\s*\(|from|import\s*\(?)\s*["'`]((?:@[\w.-]+\/)?\w[\
 const NOT_SERVED = /\.config\.\w+$|\.d\.ts$|(^|\/)(tests?|scripts|tools)\/|(^|\/)(build|gulpfile)\.\w+$/
 
 /** Returns the packages that the service's own code imports. */
-export async function importedPackages({ files }: LocalBuild): Promise<Set<string>> {
+export async function importedPackages({ files }: PackedFolder): Promise<Set<string>> {
   const code = files.filter(
     (file) => isOwnFile(file) && /\.[cm]?[jt]sx?$/.test(file.path) && !NOT_SERVED.test(file.path),
   )

@@ -1,14 +1,15 @@
 import { existsSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
-import { basename, join, resolve } from 'node:path'
+import { basename, join, relative, resolve, sep } from 'node:path'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
-import { isWholeSite, type Manifest, manifestNotes, programOf } from '../../service/index.ts'
+import { isWholeSite, type Manifest, manifestNotes, programOf, PYTHON_MAIN } from '../../service/index.ts'
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { type ContainerOptions, packContainer } from './pack-container.ts'
 import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import type { BundleMethod } from '../../bundles/archive/bundle-manifest.ts'
 import { checkInstalled, checkLocked } from './check-packages.ts'
+import { checkCommandPaths, checkImports, checkRequirementPaths } from './check-reach.ts'
 import { type Detection, detectionNotes, procfileNotes, releaseCommandNotes } from '../detect/detect-service.ts'
 import { applyFrameworkFolders } from '../detect/framework-folders.ts'
 import { hasRouter, rewriteWarnings, withRouter } from '../detect/php-site.ts'
@@ -22,7 +23,7 @@ import { leaveOutPrivateData, protectPrivateFiles, protectServedFolder } from '.
 import { applyReserved, type ReservedFile } from './reserved-files.ts'
 import { checkWritableFolders, markEmptyFolders } from './program-folders.ts'
 import { completeSettings, type ProjectSettings, withSettings } from './project-settings.ts'
-import { releaseCommandFiles, releaseCommandPackages } from './release-command-files.ts'
+import { releaseCommandFiles, releaseCommandImports, releaseCommandPackages } from './release-command-files.ts'
 import { onlyExcludes, type Selection, selectFiles, type SelectOptions } from './service-folder.ts'
 import { addConfigs } from './packed-configs.ts'
 import { addShared } from './shared-files.ts'
@@ -92,7 +93,8 @@ export async function packBundle(folder: string, output: string, options: PackOp
   const hasBuiltFolder = manifest.exec !== undefined || manifest.pythonService
   if (hasBuiltFolder && options.packBuilt) return options.packBuilt({ manifest, program, notes, hasOwnManifest })
 
-  const release = await neededReleaseCommand(service, options)
+  const release = await releaseCommandOf(manifest, options)
+  checkCommandPaths(realFolder, { release, command: options.project?.command })
   if (release !== undefined) notes.push(...addReleaseCommandFiles(realFolder, service, release))
   notes.push(...(await checkSubmodules(realFolder, submodules, manifest['files'])))
 
@@ -206,13 +208,8 @@ function addPhpRouter(folder: string, manifest: Manifest): string[] {
   ]
 }
 
-/** Returns the release command whose files the bundle needs. The deploy's own counts only for a detected program. */
-async function neededReleaseCommand(
-  { manifest, detection }: FolderService,
-  options: PackOptions,
-): Promise<string | undefined> {
-  if (detection.kind !== 'program') return manifest.release
-
+/** Returns the release command that will run: the deploy's own, or else the manifest's. */
+async function releaseCommandOf(manifest: Manifest, options: PackOptions): Promise<string | undefined> {
   const requested = await options.releaseCommandOf?.(manifest.name as string)
   const isRemoved = requested === null
   if (isRemoved) return undefined
@@ -250,7 +247,7 @@ async function selectContents(
   const selection =
     manifest.kind === 'exec'
       ? await programFiles(folder, manifest, { program: detectedProgram(detection), release, ignored })
-      : await serviceFiles(folder, manifest, ignored)
+      : await serviceFiles(folder, manifest, { release, ignored, isAfterBuild: options.packBuilt !== undefined })
   if (isInProject) {
     // Otherwise every edit of the project's file would restart every service.
     for (const name of PROJECT_FILES) selection.files.delete(name)
@@ -346,8 +343,19 @@ async function programFiles(
 }
 
 /** Selects a service's files, its packages and any files that it uses from outside its folder. */
-async function serviceFiles(folder: string, manifest: Manifest, ignored: SelectOptions['ignored']): Promise<Selection> {
-  if (manifest.pythonService) return selectFiles(folder, manifest['files'], [], { ignored })
+async function serviceFiles(
+  folder: string,
+  manifest: Manifest,
+  { release, ignored, isAfterBuild }: { release: string | undefined; isAfterBuild: boolean } & SelectOptions,
+): Promise<Selection> {
+  const isIn = (selection: Selection) => (file: string) =>
+    selection.files.has(relative(folder, file).split(sep).join('/').normalize('NFC'))
+  if (manifest.pythonService) {
+    checkRequirementPaths(folder)
+    const selection = await selectFiles(folder, manifest['files'], [], { ignored })
+    checkImports(folder, PYTHON_MAIN, isIn(selection))
+    return selection
+  }
 
   const { files: site } = manifest.web ?? {}
   if (site !== undefined && !existsSync(join(folder, site))) {
@@ -359,15 +367,18 @@ async function serviceFiles(folder: string, manifest: Manifest, ignored: SelectO
     return selectFiles(folder, manifest['files'] ?? (isWholeSite(manifest) ? undefined : [site]), [], { ignored })
   }
   const used = main === undefined ? new Map() : usedPackages(join(folder, main))
-  const names = new Set([...dependenciesOf(readPackageJson(folder)), ...used.keys()])
+  const ofRelease =
+    release === undefined ? [] : [...releaseCommandPackages(folder, release), ...releaseCommandImports(folder, release)]
+  const names = new Set([...dependenciesOf(readPackageJson(folder)), ...used.keys(), ...ofRelease])
   const selection = await selectFiles(folder, manifest['files'], names, { provided: SDK_PACKAGE, ignored })
   if (main === undefined || !selection.files.has(main)) {
     const sentence =
       'does not exist, and neither does main.js or index.html. To run another kind of program, set "exec" in manifest.json.'
     throw invalidFolder('no-main', 'main.ts', sentence)
   }
-  checkInstalled(folder, used)
+  checkInstalled(folder, used, isAfterBuild)
   checkLocked(folder, selection.packages)
+  checkImports(folder, main, isIn(selection))
   const shared = await addShared(folder, selection.files)
   addConfigs(folder, selection, shared.places)
   selection.notes = shared.notes

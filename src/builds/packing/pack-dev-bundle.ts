@@ -3,14 +3,14 @@
  * that holds only the service's manifest, adapted for development, and the path of the folder.
  */
 import { utf8 } from '../../base/binary/bytes.ts'
-import { DeployError } from '../../base/errors.ts'
+import { isWithin } from '../../base/system/is-within.ts'
 import { generatedFile } from '../../bundles/archive/packed-file.ts'
 import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
-import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { SOURCE_LINK_NAME, type SourceLink } from '../../bundles/contract/source-link.ts'
 import { shellCommand } from '../../platform/os/index.ts'
 import { isWholeSite, type Manifest } from '../../service/index.ts'
 import { procfileReleaseCommand } from '../detect/procfile.ts'
+import { findSiblings } from '../workspaces/siblings.ts'
 import { addSecretVariables, type PackOptions } from './pack-bundle.ts'
 import { escapeVariables, type ProjectSettings } from './project-settings.ts'
 import { type FolderService, readService, writtenManifest } from './read-service.ts'
@@ -31,11 +31,7 @@ const MODE_VARIABLES = ['NODE_ENV', 'RAILS_ENV', 'RACK_ENV']
 /** @throws {DeployError} P2P_BUNDLE_FOLDER_INVALID */
 export async function packDevBundle(source: DevSource, output: string, options: SourceOptions): Promise<PackedBundle> {
   const { name } = options
-  // A service needs no version until it is deployed.
-  const { manifest, detection } = await readDevService(source, options).catch((error: unknown) => {
-    if (!(error instanceof DeployError) || error.details['reason'] !== 'version') throw error
-    return readDevService(source, options, { version: UNVERSIONED })
-  })
+  const { manifest, detection } = await readDevService(source, options)
 
   const isDetected = detection.kind === 'program'
   if (manifest.exec) removeProductionLimits(manifest)
@@ -44,7 +40,9 @@ export async function packDevBundle(source: DevSource, output: string, options: 
 
   const releaseCommand = (await options.releaseCommandOf?.(name)) ?? manifest.release
   const attempt = source.attemptOf(releaseCommand !== undefined)
-  const link: SourceLink = { folder: source.folder, path: source.path, attempt }
+  const { folder, path } = source
+  const siblings = manifest.pythonService && findSiblings(folder).needed.filter((each) => !isWithin(each, folder))
+  const link: SourceLink = { folder, path, siblings, attempt }
   const linkFile = generatedFile(SOURCE_LINK_NAME, utf8(JSON.stringify(link)))
 
   const metadata = { service: name, version: manifest.version as string, kind: manifest.kind ?? 'process', manifest }
@@ -53,9 +51,9 @@ export async function packDevBundle(source: DevSource, output: string, options: 
 }
 
 /** Reads the service as one that runs without a container, even if it has a Dockerfile. */
-function readDevService({ folder, line }: DevSource, options: SourceOptions, keys = {}): Promise<FolderService> {
+function readDevService({ folder, line }: DevSource, options: SourceOptions): Promise<FolderService> {
   const { name } = options
-  const project = { ...options.project, manifest: { ...options.project.manifest, container: false, ...keys } }
+  const project = { ...options.project, manifest: { ...options.project.manifest, container: false } }
   return line === undefined ? readService(folder, { name, project }) : readWithDevServer(folder, line, name, project)
 }
 

@@ -12,11 +12,11 @@ import { isWebAppManifest, type Manifest, parseManifest, PYTHON_MAIN } from '../
 import { UNVERSIONED } from '../../bundles/contract/artifact.ts'
 import { type Detection, detectService, DOCKERFILES, hasPythonService } from '../detect/detect-service.ts'
 import { procfileReleaseCommand } from '../detect/procfile.ts'
-import type { KnownProgram } from '../detect/project.ts'
+import { type KnownProgram, text as textOf } from '../detect/project.ts'
 import { invalidFolder } from '../../bundles/archive/bundle-error.ts'
 import { withAssumedPort } from './pack-container.ts'
 import { completeSettings, detectCommand, type ProjectSettings, withSettings } from './project-settings.ts'
-import { versionInPython, versionInSource } from './version-in-source.ts'
+import { nameInSource, versionInPython, versionInSource } from './version-in-source.ts'
 
 export interface ReadOptions {
   /** Service name to use instead of the folder's own. */
@@ -130,7 +130,7 @@ function resolveVersion(
   throw invalidFolder('version', main, sentence)
 }
 
-/** Takes the name from the options, or else from the manifest, or else from the folder. */
+/** Takes the name from the options, or else from the manifest, or else from the code, or else from the folder. */
 function resolveName(
   folder: string,
   raw: RawManifest,
@@ -138,9 +138,15 @@ function resolveName(
   options: ReadOptions,
 ): { name: unknown; renamedFrom: unknown } {
   const folderName = isDetected ? nameOfFolder(folder) : basename(folder)
-  const ownName = raw['name'] ?? folderName
   const hasSdkCode = !isDetected && kindOf(raw) !== 'exec' && raw['container'] === undefined
+  const ownName =
+    raw['name'] ?? (hasSdkCode && options.name === undefined ? nameInCode(folder) : undefined) ?? folderName
   return { name: options.name ?? ownName, renamedFrom: originalName(raw, ownName, hasSdkCode, options) }
+}
+
+/** @returns undefined unless a TypeScript service's main file has its name as a string literal */
+export function nameInCode(folder: string): string | undefined {
+  return MAIN_FILES.map((main) => nameInSource(textOf(folder, main))).find((name) => name !== undefined)
 }
 
 function kindOf(raw: RawManifest): unknown {
@@ -187,17 +193,11 @@ function programManifest({ exec, files }: KnownProgram, raw: RawManifest): RawMa
   return { exec: { ...exec }, ports, permissions, ...(files && { files }), ...raw, web: { port, ...(web as object) } }
 }
 
-/** Determines the version when the manifest does not specify one. Only SDK services are required to have a version. */
+/** Determines the version when neither the manifest nor package.json specifies one. */
 function versionOf(folder: string, main: string | undefined): string {
   if (main === undefined) return UNVERSIONED
   const source = readFileSync(join(folder, main), 'utf8')
-  const version = main === PYTHON_MAIN ? versionInPython(source) : versionInSource(source)
-  if (version !== undefined) return version
-  throw invalidFolder(
-    'version',
-    main,
-    'has no "version", and neither does manifest.json or package.json. Add a version such as 1.0.0.',
-  )
+  return main === PYTHON_MAIN ? versionInPython(source) : (versionInSource(source) ?? UNVERSIONED)
 }
 
 /**

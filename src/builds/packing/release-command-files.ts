@@ -1,7 +1,10 @@
+import { join } from 'node:path'
+import { isModule } from '../../service/index.ts'
 import { expandScript } from '../detect/procfile.ts'
-import { has } from '../detect/project.ts'
+import { has, statsOf } from '../detect/project.ts'
 import { wordsOf } from './ignored-files.ts'
 import { commandsOf, findPackage, readPackageJson } from './installed-packages.ts'
+import { usedPackages } from './source-imports.ts'
 
 /**
  * Returns the files to add for a release command if detection packs only build output, which lacks migration scripts. A Node.js script may
@@ -20,4 +23,11 @@ export function releaseCommandPackages(folder: string, command: string): string[
     const found = findPackage(folder, name)
     return found !== undefined && commandsOf(readPackageJson(found)).some(([command]) => words.includes(command))
   })
+}
+
+/** Returns the packages that are imported by the scripts which a release command names. */
+export function releaseCommandImports(folder: string, command: string): string[] {
+  return wordsOf([expandScript(folder, command)])
+    .filter((word) => isModule(word) && !word.includes('node_modules/') && statsOf(folder, word)?.isFile())
+    .flatMap((script) => [...usedPackages(join(folder, script)).keys()])
 }

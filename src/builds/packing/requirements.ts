@@ -2,7 +2,7 @@ import { tryParseJson } from '../../base/json/parse-json.ts'
 import { firstNames } from '../../base/text/first-names.ts'
 import { findPackage, readPackageJson } from './installed-packages.ts'
 import { has, matches, text } from '../detect/project.ts'
-import { type BuildFinding, importedPackages, type LocalBuild, runsNode } from './local-build.ts'
+import { type BuildFinding, importedPackages, type LocalBuild, type PackedFolder, runsNode } from './local-build.ts'
 
 /** Finds packages that a program needs and that are not in its bundle. None is fatal, because the nodes may have them. */
 export async function requirementFindings(build: LocalBuild): Promise<BuildFinding[]> {
@@ -19,16 +19,7 @@ export async function requirementFindings(build: LocalBuild): Promise<BuildFindi
   }
   const packs = (pattern: RegExp): boolean => files.some(({ path }) => pattern.test(path))
   if (runsNode(build)) {
-    const absent = Object.keys(readPackageJson(folder).dependencies ?? {}).filter(
-      (name) =>
-        !findPackage(folder, name) && !files.some(({ path }) => path.endsWith(`node_modules/${name}/package.json`)),
-    )
-    const imported = absent.length > 0 ? await importedPackages(build) : undefined
-    add(
-      'package.json',
-      absent.filter((name) => imported?.has(name)),
-      'run "npm install" and deploy again',
-    )
+    add('package.json', await missingNodePackages(build), 'run "npm install" and deploy again')
     return findings
   }
   const python = ['requirements.txt', 'pyproject.toml', 'Pipfile'].find((file) => has(folder, file))
@@ -50,12 +41,26 @@ export async function requirementFindings(build: LocalBuild): Promise<BuildFindi
   return findings
 }
 
-function normalised(name: string): string {
+/** Returns the dependencies that a Node.js program imports, and that are not installed. */
+export async function missingNodePackages(build: PackedFolder): Promise<string[]> {
+  const { folder, files } = build
+  if (!runsNode(build)) return []
+
+  const absent = Object.keys(readPackageJson(folder).dependencies ?? {}).filter(
+    (name) =>
+      !findPackage(folder, name) && !files.some(({ path }) => path.endsWith(`node_modules/${name}/package.json`)),
+  )
+  const imported = absent.length > 0 ? await importedPackages(build) : undefined
+  return absent.filter((name) => imported?.has(name))
+}
+
+/** Returns the name of a Python package in the form that is the same for all its spellings. */
+export function normalised(name: string): string {
   return name.toLowerCase().replaceAll(/[-_.]+/g, '-')
 }
 
 /** Follows the includes of a requirements file one level deep. */
-function pythonRequirements(folder: string, file: string): string[] {
+export function pythonRequirements(folder: string, file: string): string[] {
   const source = text(folder, file)
   if (file === 'requirements.txt') {
     const included = matches(source, /^-r\s*(\S+)/gm).map((path) => text(folder, path))

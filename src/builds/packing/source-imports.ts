@@ -10,6 +10,11 @@ export interface PackageUse {
   isOptional: boolean
 }
 
+/** Lists a file's imports, except those that are commented out. */
+export function liveImportsOf(file: string): ReturnType<typeof importsOf> {
+  return importsOf(readSource(file).replaceAll(/^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm, ''))
+}
+
 /** Finds the packages that a service's main file and its workers import, directly or indirectly. */
 export function usedPackages(main: string): Map<string, PackageUse> {
   const used = new Map<string, PackageUse>()
@@ -17,7 +22,7 @@ export function usedPackages(main: string): Map<string, PackageUse> {
   for (const file of sourceFilesOf(main)) {
     const ofJsx = jsxPackageOf(file)
     const implied = ofJsx === undefined ? [] : [{ specifier: ofJsx, isCall: true }]
-    for (const { specifier, isCall } of [...importsOf(readSource(file)), ...implied]) {
+    for (const { specifier, isCall } of [...liveImportsOf(file), ...implied]) {
       const name = /^(@[^/]+\/)?[^./#:][^/:]*(?=\/|$)/.exec(specifier)?.[0]
       if (name === undefined || isBuiltin(specifier) || name === SDK_PACKAGE) continue
       // A script that is only named by its path may be meant for a browser.

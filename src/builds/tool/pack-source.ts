@@ -4,6 +4,7 @@ import { join, posix, relative } from 'node:path'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
+import type { Manifest } from '../../service/index.ts'
 import { unbuildableError } from '../../bundles/archive/bundle-error.ts'
 import { checkSubmodules, missingSubmodules, refuseLfsPointers } from '../packing/incomplete-checkout.ts'
 import { addSecretVariables, packBundle, type PackOptions } from '../packing/pack-bundle.ts'
@@ -13,9 +14,10 @@ import type { ProjectSettings } from '../packing/project-settings.ts'
 import { applyReserved } from '../packing/reserved-files.ts'
 import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
 import { type BuildCommand, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
-import { DOCKERFILES, hasPythonService } from '../detect/detect-service.ts'
+import { DOCKERFILES, hasPythonService, usesSdk } from '../detect/detect-service.ts'
 import { has } from '../detect/project.ts'
 import { unkeptFolderWarnings } from '../detect/unkept-folders.ts'
+import { checkSource } from './check-source.ts'
 import { buildCommands } from './commands.ts'
 import { caWarnings, trustingCa } from './download-settings.ts'
 import type { CommandSettings } from './toolchain.ts'
@@ -78,8 +80,7 @@ export async function packSource(
   }
   const { manifest } = await readService(absolute, { name: service, project: await standIn(absolute, project) })
   await addSecretVariables(manifest, options, true)
-  const isProgram = (project.command ?? (await writtenManifest(absolute, project)).exec) !== undefined
-  if (!isProgram && hasPythonService(absolute)) manifest.pythonService = true
+  Object.assign(manifest, await serviceMark(absolute, project))
   if (manifest.startTimeoutMs === undefined && runtimesOf(absolute).includes('java')) {
     manifest.startTimeoutMs = JAVA_START_MS
     project = { ...project, manifest: { ...project.manifest, startTimeoutMs: JAVA_START_MS } }
@@ -118,6 +119,9 @@ export async function packSource(
   const release = [settings.release, manifest.release].find((each) => typeof each === 'string')
   const start = project.command ?? [manifest.exec?.command, ...(manifest.exec?.args ?? [])].join(' ')
   const detected = buildCommands(source, { ...own, start, release })
+  const runs = { manifest, release: settings.release === null ? null : release, command: project.command }
+  checkSource({ ...source, paths: [...selection.files.keys()] }, runs, own, detected.build)
+
   const scripts = detected.files.map(({ path, text }) => generatedFile(path.normalize('NFC'), utf8(text)))
   const files = [
     ...selection.files.values(),
@@ -194,6 +198,14 @@ async function isContainer(
   // A TypeScript service, `exec` and `web.files` take precedence over a Dockerfile, and may not have been built yet.
   if (kind ?? exec ?? web?.files) return false
   return (await readService(folder, { name, project })).detection.kind === 'dockerfile'
+}
+
+/** Returns the field that tells a service from a program, since the stand-in makes both look like programs. */
+async function serviceMark(folder: string, project: ProjectSettings): Promise<Manifest> {
+  const { kind, exec } = await writtenManifest(folder, project)
+  if ((project.command ?? exec) !== undefined) return {}
+  if (hasPythonService(folder)) return { pythonService: true }
+  return usesSdk(folder) || kind !== undefined ? { typeScriptService: true } : {}
 }
 
 /** Returns settings that ask for the same ports and permissions as the built service will, but need none of its files. */

@@ -55,6 +55,8 @@ export interface SegmentedBundleOptions {
   baseOf?: ((service: string) => Promise<BaseBundle | undefined>) | undefined
   /** Remembers the hashes of files, so that several bundles of one folder read it once. */
   hashes?: Map<string, string> | undefined
+  /** Only checks the names, number and sizes of the files. Nothing is read or written, and the result has no digest. */
+  isDryRun?: boolean | undefined
   /** Called with a fraction from 0 to 1. */
   onProgress?: ((fraction: number) => void) | undefined
 }
@@ -67,6 +69,7 @@ const HASHING_SHARE = 0.25
 /** Offset of the operating system byte in a gzip header; 255 means "unknown" (RFC 1952 section 2.3.1). */
 const GZIP_SYSTEM_OFFSET = 9
 const GZIP_SYSTEM_UNKNOWN = 255
+const NO_HASH = '0'.repeat(64)
 const WRITE_BYTES = 256 * 1_024
 
 /**
@@ -81,6 +84,17 @@ export async function packFiles(
   signal: AbortSignal | undefined,
   segmenting?: SegmentedBundleOptions,
 ): Promise<PackedBundle> {
+  if (segmenting?.isDryRun) {
+    const unread = files.map(({ path, sizeBytes, isExecutable }) => ({
+      path,
+      sizeBytes,
+      sha256: NO_HASH,
+      isExecutable,
+    }))
+    const first = encodeBundleManifest({ format: BUNDLE_FORMAT, ...metadata, files: unread })
+    return { digest: NO_HASH, sizeBytes: 0, manifest: await checkedManifest(first, metadata, unread) }
+  }
+
   const archiveBytes = files.reduce((sum, file) => sum + TAR_BLOCK_BYTES + file.sizeBytes, 0)
   const large = archiveBytes >= SEGMENTED_BYTES_MIN ? segmenting : undefined
   const [listed, base] = await Promise.all([listFiles(files, signal, large), large?.baseOf?.(metadata.service)])

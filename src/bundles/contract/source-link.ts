@@ -6,6 +6,8 @@ export interface SourceLink {
   folder: string
   /** The directories with the commands of its installed packages. */
   path: string[]
+  /** What a Python service's requirements refer to outside its folder. */
+  siblings?: string[]
   /** Another value gives another bundle, so that the release command runs again, or a service that has failed gets another try. */
   attempt: number
 }

@@ -92,7 +92,8 @@ async function prepareServices(needs: LocalDeployNeeds, plan: LocalPlan, fail: F
   const services: WantedService[] = []
   for (const local of plan.members) {
     const { member, source } = local
-    const problem = source ? source.problem : needs.imageOutput ? undefined : engineProblem(local, cli)
+    const ofMachine = source ? source.problem : needs.imageOutput ? undefined : engineProblem(local, cli)
+    const problem = ofMachine ?? local.refusal
     if (problem !== undefined) {
       fail(member.name, problem)
       continue

@@ -62,7 +62,7 @@ function unusedSettings(
     ? 'the service in p2p.yaml'
     : `"${manifest.exec ? 'exec' : 'container'}" in manifest.json`
   if (isWholeSite(manifest)) return names.map((name) => `${option} ${name} has no effect: a static site runs no code`)
-  if (!programOf(manifest) || manifest.pythonService) return []
+  if (!programOf(manifest) || manifest.pythonService || manifest.typeScriptService) return []
   return names
     .filter((name) => !hasPlaceholder(manifest, kind, name))
     .map(

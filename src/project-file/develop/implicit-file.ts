@@ -4,7 +4,7 @@ import { basename, join, relative } from 'node:path'
 import { usageError } from '../../base/errors.ts'
 import { nearServiceName } from '../../base/services/service-name.ts'
 import { hasPythonService } from '../../builds/detect/detect-service.ts'
-import { readJsonFile } from '../../builds/packing/read-service.ts'
+import { nameInCode, readJsonFile } from '../../builds/packing/read-service.ts'
 import { missingGrants, NO_PERMISSIONS } from '../../bundles/index.ts'
 import { MAIN_FILES } from '../../runtime/index.ts'
 import { isWebAppManifest, parseManifest, SITE_PAGE } from '../../service/index.ts'
@@ -49,7 +49,7 @@ async function serviceKeys(root: string, folder: string): Promise<ServiceKeys & 
   } = isWebAppManifest(json) ? {} : parseManifest(json, join(folder, 'manifest.json'))
 
   return {
-    name: name ?? defaultName(folder),
+    name: name ?? nameInCode(folder) ?? defaultName(folder),
     path: relative(root, folder) || '.',
     grant: missingGrants({ ...NO_PERMISSIONS, ...permissions }, NO_PERMISSIONS),
     secrets: Object.fromEntries(secrets.map((secret) => [secret, `/${secret}`])),
@@ -58,6 +58,6 @@ async function serviceKeys(root: string, folder: string): Promise<ServiceKeys & 
   }
 }
 
-function defaultName(folder: string): string {
+export function defaultName(folder: string): string {
   return nearServiceName(basename(folder)) ?? 'service'
 }

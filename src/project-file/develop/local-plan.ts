@@ -11,6 +11,7 @@ import type { ProjectFileService } from '../project/project.ts'
 import { resolveServices } from '../project/resolve-keys.ts'
 import type { ServiceKeys } from '../project/service-keys.ts'
 import { siblingCalls } from '../project/sibling-calls.ts'
+import { folderProblems, projectProblems } from './check-deployable.ts'
 import { implicitFile } from './implicit-file.ts'
 import { LOCAL_ENVIRONMENT, localFile, type LocalMachine, parseLocalFile } from './local-file.ts'
 import { type SourceService, sourceService } from './source-service.ts'
@@ -31,6 +32,8 @@ export interface LocalMember {
   member: ProjectFileService
   /** Absent for a database, a bucket and a container. */
   source: SourceService | undefined
+  /** Why a deploy would refuse it. */
+  refusal: string | undefined
   /** Set once a service with `source` has been packed. */
   manifest?: Manifest
 }
@@ -90,9 +93,13 @@ export async function readLocalPlan(cli: CliContext, session: Session, options: 
   if (omitted.length > 0)
     notes.unshift(`Not started, because nothing in this directory needs them: ${omitted.join(', ')}`)
 
+  const refusals = await (options.file === undefined
+    ? folderProblems(root)
+    : projectProblems(cli, options.file, [...chosen]))
   for (const [key, keys] of Object.entries(file.services)) {
+    const refusal = refusals.get(options.file === undefined ? resolve(root, keys.path ?? '') : key)?.message
     const member = listed.find(({ name }) => name === nameInCluster(file.name, key, keys))
-    if (member && chosen.has(key)) members.push({ key, keys, member, source: sources.get(key) })
+    if (member && chosen.has(key)) members.push({ key, keys, member, source: sources.get(key), refusal })
   }
   notes.push(...members.flatMap(({ source }) => source?.notes ?? []))
 

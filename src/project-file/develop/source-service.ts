@@ -1,11 +1,12 @@
 /* Decides whether and how a service of `p2p.yaml` runs in its source folder. */
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
-import { dockerfileOf, usesSdk } from '../../builds/detect/detect-service.ts'
+import { dockerfileOf, hasPythonService, usesSdk } from '../../builds/detect/detect-service.ts'
 import { developmentServer, installedCommands } from '../../builds/detect/development-server.ts'
 import { knownProgram } from '../../builds/detect/known-program.ts'
 import { has, isRunnable, text } from '../../builds/detect/project.ts'
 import { findPackage, readPackageJson, SDK_PACKAGE } from '../../builds/packing/installed-packages.ts'
+import { environmentMismatch } from '../../builds/python/virtual-environment.ts'
 import { scriptRunner } from '../../builds/tool/javascript-commands.ts'
 import { workspaceOf } from '../../builds/tool/source-files.ts'
 import type { Manifest } from '../../service/index.ts'
@@ -54,10 +55,15 @@ export function sourceService(
   if (own.command === undefined && needsImage(folder, written, server !== undefined)) return undefined
 
   const line = own.command ?? server?.line
-  const path = installedCommands(folder, root)
+  const installed = installedCommands(folder, root)
+  const isPythonService = line === undefined && isMain && hasPythonService(folder)
+  const { path, notes: ofEnvironments } = isPythonService
+    ? readyEnvironments(key, folder, installed)
+    : { path: installed, notes: [] }
   const shown = relative(root, folder) || '.'
 
   const notes = usesSdk(folder) && line === undefined ? [] : programNotes(key, written, { folder, shown, path, line })
+  notes.push(...ofEnvironments)
   if (server) notes.unshift(`${key} runs "${server.line}", because ${server.why} (override with "dev" in p2p.yaml)`)
 
   const watch = own.watch ?? !server?.reloadsItself
@@ -70,6 +76,22 @@ export function sourceService(
     notes,
     problem: missingPackages(folder, shown),
   }
+}
+
+/** Leaves out each virtual environment that differs from what a deploy installs. Without one, the node installs the packages itself. */
+function readyEnvironments(
+  key: string,
+  folder: string,
+  installed: readonly string[],
+): Pick<SourceService, 'path' | 'notes'> {
+  const notes: string[] = []
+  const path = installed.filter((directory) => {
+    const environment = dirname(directory)
+    const mismatch = has(environment, 'pyvenv.cfg') ? environmentMismatch(folder, environment) : undefined
+    if (mismatch !== undefined) notes.push(`${key} does not use ${relative(folder, environment)}, because ${mismatch}`)
+    return mismatch === undefined
+  })
+  return { path, notes }
 }
 
 /** Says what a program lacks here, compared with production. */

@@ -3,16 +3,16 @@ import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { canHoldTasks } from '../../base/services/databases.ts'
 import type { ApiDeployRequest } from '../../api/types.ts'
-import { CliError, DeployError, messageOf } from '../../base/errors.ts'
+import { CliError, DeployError, messageOf, P2PError } from '../../base/errors.ts'
 import { isProductionName } from '../../base/services/environments.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import { decodeText } from '../../base/text/text-encoding.ts'
 import { parseUse } from '../../base/services/uses.ts'
-import { packBundle, packImage, packInstalled } from '../../builds/packing/pack-bundle.ts'
+import { packBundle, packImage, packInstalled, type PackOptions } from '../../builds/packing/pack-bundle.ts'
 import { repositoryOf } from '../../builds/workspaces/repository.ts'
 import { excludedPaths } from '../../builds/tool/select-repository-files.ts'
 import type { SourceOptions } from '../../builds/packing/pack-dev-bundle.ts'
-import type { PackedBundle } from '../../bundles/index.ts'
+import { missingGrants, NO_PERMISSIONS, type PackedBundle } from '../../bundles/index.ts'
 import type { ProjectSettings } from '../../builds/packing/project-settings.ts'
 import type { ReservedFile } from '../../builds/packing/reserved-files.ts'
 import { startOrder } from '../../deploy/index.ts'
@@ -27,9 +27,11 @@ import { checkLocalBuild } from '../service/check-local-build.ts'
 import { checkOptions } from '../service/check-options.ts'
 import { deployBody, specOf } from '../service/deploy-flags.ts'
 import { loginBody } from '../service/host-login.ts'
+import { packDry } from '../service/pack-dry.ts'
 import { isFolder } from '../service/service-folder.ts'
 import { grantedOf, requestOf, type ServiceSettings } from '../service/service-settings.ts'
 import { asFileKey } from '../../deploy/contract/setting-text.ts'
+import { missingGrantText } from '../../deploy/contract/text/located-refusal.ts'
 import { PREVIEW_ENVIRONMENT } from '../../pushes/contract/previews.ts'
 import { SpecError } from '../service/spec-keys.ts'
 import { withoutListenAddress } from '../service/variable-flags.ts'
@@ -43,12 +45,13 @@ import {
 import { autoCopiesOf } from './auto-copies.ts'
 import { hintWording } from './hint-wording.ts'
 import { hostnamesOf, hostnameWarnings, withHostnames } from './host-placeholder.ts'
+import { lacksLocalBuild } from './implied-build.ts'
 import { packForBuild } from './pack-for-build.ts'
 import { previewFile, previewNameFrom } from './preview.ts'
 import { resolveBackup } from './project-backups.ts'
 import { fileError, nameInCluster, type ParsedFile, parseProjectFile } from './project-file.ts'
 import { type ProjectFlags, refuseServiceFlags } from './project-flags.ts'
-import type { ProjectFileService, Project } from './project.ts'
+import type { ProjectFileService, Project, Uploads } from './project.ts'
 import { reservedFiles } from './reserved-files.ts'
 import { resolveServices } from './resolve-keys.ts'
 import { siblingCalls } from './sibling-calls.ts'
@@ -87,7 +90,7 @@ export interface LocalRun {
   /** Replaces the file, with the changes that one machine needs. */
   file: ParsedFile
   /** Returns the packer of a service that runs in its source folder, or undefined if it needs a real bundle. */
-  packerOf(key: string): ((output: string, options: SourceOptions) => Promise<PackedBundle>) | undefined
+  packerOf?(key: string): ((output: string, options: SourceOptions) => Promise<PackedBundle>) | undefined
 }
 
 /** Reads `p2p.yaml`. @throws {CliError} P2P_CLI_USAGE with the file, line and fix of every problem */
@@ -174,6 +177,7 @@ export async function readFileProject(
       environment: { name: provided.environment, ...(original !== file.name && { of: original }) },
     }),
     tasks: file.tasks === undefined ? undefined : names.get(file.tasks),
+    listed: members,
     async members(session) {
       if (variant?.kind === 'environment') await reportInheritedHosts(cli, session, inheritedHosts(context, variant))
       return members
@@ -419,9 +423,8 @@ function specOfKeys(
 /** Points an error of the packer at the key that caused it. */
 function withKey(error: unknown): never {
   const reason = error instanceof DeployError ? error.details['reason'] : undefined
-  throw reason === 'volumes' || reason === 'scratch' || reason === 'build'
-    ? new SpecError(reason, messageOf(error), { cause: error })
-    : error
+  const key = (['volumes', 'scratch', 'build', 'release', 'command'] as const).find((each) => each === reason)
+  throw key ? new SpecError(key, messageOf(error), { cause: error }) : error
 }
 
 /** The coordinator decides how a database or a bucket runs. Until then, only the user's own keys are checked. @throws {SpecError} */
@@ -521,7 +524,17 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
   }
   const folder = keys.path === undefined ? undefined : resolve(cli.workingDirectory, keys.path)
   const { image, port, pull, platform } = keys
-  const build = buildSettings(keys.build)
+  const packOptions = {
+    name,
+    project: settings,
+    hosts: spec.hosts,
+    reserved,
+    secretsOf: async (): Promise<string[]> => Object.keys(body.secrets ?? {}),
+    releaseCommandOf: async () => body.release,
+  }
+  const mayImplyBuild = cli.pushVariables !== undefined && keys.build === undefined && folder !== undefined
+  const isBuildImplied = mayImplyBuild && (await lacksLocalBuild(folder, packOptions))
+  const build = buildSettings(isBuildImplied || keys.build)
   const forBuild = {
     variables: Object.keys({ ...body.env, ...keys.env }),
     labels: spec.label ?? {},
@@ -534,12 +547,63 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
     ),
   }
   const isShared = (variable: string): boolean => Object.hasOwn(file.env ?? {}, variable)
+
+  /** @param uploads absent for a dry run */
+  const pack = async (output: string, shared: PackOptions, uploads?: Uploads) => {
+    const options = { ...shared, ...packOptions }
+    const packDevBundle = context.local?.packerOf?.(key)
+    const packed = await (packDevBundle
+      ? packDevBundle(output, options)
+      : folder !== undefined
+        ? build
+          ? packForBuild({ ...forBuild, session: uploads?.session, folder, build }, output, options)
+          : packBundle(folder, output, options)
+        : image !== undefined
+          ? packImage(image, output, options, cli.workingDirectory)
+          : packInstalled(output, options)
+    ).catch(withKey)
+    // A static site has no use for the variables of the whole project, which is not a mistake.
+    const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
+    if (!packed.manifest.manifest.container) context.programs.add(key)
+    // `--pull` and `--platform` are for the project's containers, and a mistake only if it has none.
+    const own = context.programs.size < names.size ? { ...spec, pull: pull || undefined, platform } : spec
+    const checked = isUnused ? { ...own, env: undefined } : { ...own }
+    // The port belongs to the Dockerfile that the file has turned off.
+    if (port !== undefined && context.programs.has(key) && ignoresDockerfile(keys)) {
+      uploads?.note(`${name} runs without its Dockerfile, so "port" is not used. The app has to listen on PORT`)
+      checked.port = undefined
+    }
+    await checkOptions(uploads?.session, packed, checked, asFileKey)
+    return { packed, isUnused }
+  }
+  const grantsFor = ({ permissions }: Manifest) => {
+    const impliesNet = permissions?.net && (listens || spec.uses || image !== undefined)
+    return { ...grantedOf(spec.grant ?? []), ...(impliesNet && { net: true }) }
+  }
+
   return {
     name,
+    async check() {
+      if (folder === undefined) return
+      const worded = await hintWording(folder)
+      const packed = await packDry(folder, async (...dry) => (await pack(...dry)).packed).catch((error: unknown) => {
+        if (error instanceof P2PError && worded) error.message = worded(error.message)
+        throw error
+      })
+      if (!packed) return
+
+      // In a deploy, the coordinator compares these.
+      const { manifest: written } = packed.manifest
+      const { child_process: mayStart, ...others } = grantsFor(written)
+      const requested = written.permissions ?? NO_PERMISSIONS
+      if (missingGrants(requested, { ...others, childProcess: mayStart }).length > 0)
+        throw new SpecError('grant', missingGrantText(missingGrants(requested, NO_PERMISSIONS)))
+    },
     placeOf: (own) => file.placeOf(['services', key, ...(own === undefined ? [] : [own])]),
     namesImage: folder === undefined,
     async prepare(uploads) {
-      const secretsOf = async (): Promise<string[]> => Object.keys(body.secrets ?? {})
+      if (isBuildImplied)
+        uploads.note(`${name} is built on a node, because the commit lacks its packages or build output`)
       const bundle = await uploads.upload(
         {
           job: spec.job ?? false,
@@ -556,38 +620,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
           label: spec.label && Object.entries(spec.label).map((pair) => pair.join('=')),
         },
         async (output, shared) => {
-          const options = {
-            ...shared,
-            name,
-            project: settings,
-            hosts: spec.hosts,
-            reserved,
-            secretsOf,
-            releaseCommandOf: async () => body.release,
-          }
-          const packDevBundle = context.local?.packerOf(key)
-          const packed = await (packDevBundle
-            ? packDevBundle(output, options)
-            : folder !== undefined
-              ? build
-                ? packForBuild({ ...forBuild, session: uploads.session, folder, build }, output, options)
-                : packBundle(folder, output, options)
-              : image !== undefined
-                ? packImage(image, output, options, cli.workingDirectory)
-                : packInstalled(output, options)
-          ).catch(withKey)
-          // A static site has no use for the variables of the whole project, which is not a mistake.
-          const isUnused = packed.runs === 'files' && Object.keys(spec.env ?? {}).every(isShared)
-          if (!packed.manifest.manifest.container) context.programs.add(key)
-          // `--pull` and `--platform` are for the project's containers, and a mistake only if it has none.
-          const own = context.programs.size < names.size ? { ...spec, pull: pull || undefined, platform } : spec
-          const checked = isUnused ? { ...own, env: undefined } : { ...own }
-          // The port belongs to the Dockerfile that the file has turned off.
-          if (port !== undefined && context.programs.has(key) && ignoresDockerfile(keys)) {
-            uploads.note(`${name} runs without its Dockerfile, so "port" is not used. The app has to listen on PORT`)
-            checked.port = undefined
-          }
-          await checkOptions(uploads.session, packed, checked, asFileKey)
+          const { packed, isUnused } = await pack(output, shared, uploads)
           const { env } = body
           if (isUnused) delete body.env
           if (folder === undefined) return packed
@@ -598,8 +631,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
         await hintWording(folder),
       )
       if (!bundle) return undefined
-      const { secrets = [], uses = {}, dependsOn, permissions, web, exec, container } = bundle.manifest
-      const impliesNet = permissions?.net && (listens || spec.uses || image !== undefined)
+      const { secrets = [], uses = {}, dependsOn, web, exec, container } = bundle.manifest
       const ownUses = Object.entries(uses).flatMap(([use, target]) => {
         const { service, port: targetPort } = parseUse(target)
         return names.has(service) ? [[use, `${names.get(service)}:${targetPort}`] as const] : []
@@ -615,7 +647,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
         ...(job && { job }),
         ...(body.env && (exec ?? container) && web && { env: withoutListenAddress(cli, body.env, spec.env) }),
         artifact: bundle.digest,
-        granted: { ...grantedOf(spec.grant ?? []), ...(impliesNet && { net: true }) },
+        granted: grantsFor(bundle.manifest),
         // What the folder's manifest needs comes from the project too, so that staging never receives what belongs to production.
         secrets: { ...Object.fromEntries(ownSecrets), ...body.secrets },
         uses: { ...Object.fromEntries(ownUses), ...body.uses },

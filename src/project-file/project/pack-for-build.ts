@@ -1,5 +1,5 @@
 import { realpath } from 'node:fs/promises'
-import { messageOf } from '../../base/errors.ts'
+import { DeployError, messageOf } from '../../base/errors.ts'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
 import { matchingNodes } from '../service/matching-nodes.ts'
 import { generatedForm } from '../../builds/languages/generated-form.ts'
@@ -17,7 +17,8 @@ import { expectedVariables } from '../../builds/tool/expected-variables.ts'
 import { appEntry } from '../../builds/detect/app-entry.ts'
 
 interface BuiltService {
-  session: Session
+  /** Absent for a dry run. */
+  session: Session | undefined
   folder: string
   build: BuildSettings
   /** The names of its variables. */
@@ -34,6 +35,7 @@ interface BuiltService {
 /**
  * Packs the source of a service with `build`. A new service in Python, Ruby, PHP, Go or Java gets a generated Dockerfile if its nodes have an
  * engine. See docs/adr/0059-generated-dockerfiles.md.
+ * @throws {DeployError} with the reason `container`, if a dry run would have to ask for the nodes
  */
 export async function packForBuild(
   service: BuiltService,
@@ -83,8 +85,12 @@ export async function packForBuild(
     return complete(await packSource(folder, output, sourceOptions, settings), note === undefined ? [] : [note])
   }
   if (!form) return withoutImage()
+  if (!service.session)
+    throw new DeployError('P2P_BUNDLE_FOLDER_INVALID', `Its nodes decide whether ${options.name} is a container`, {
+      reason: 'container',
+    })
   const ofNode = `${options.name} uses the nodes' own ${form.title}, because`
-  const { deployedAs, hasEngine, runtimes } = await clusterFacts(service, options.name)
+  const { deployedAs, hasEngine, runtimes } = await clusterFacts(service, service.session, options.name)
   const isSettled = form.isRequested || deployedAs === 'container'
   if (form.obstacle !== undefined) {
     if (!isSettled) return withoutImage(`${ofNode} it has ${form.obstacle}`)
@@ -115,7 +121,7 @@ export async function packForBuild(
   }
 }
 
-async function clusterFacts({ session, labels, build, siblings }: BuiltService, name: string) {
+async function clusterFacts({ labels, build, siblings }: BuiltService, session: Session, name: string) {
   const { nodes } = await session.call('GET /cluster/nodes')
   const deployments = await allDeployments(session)
   const deployed = [name, ...siblings].flatMap(

@@ -26,6 +26,8 @@ export interface Project {
   environment?: ApiProjectRequest['environment']
   /** The name in the cluster of the database that holds its tasks. */
   tasks?: string | undefined
+  /** The members of a `p2p.yaml`, which are known without a cluster. */
+  listed?: readonly ProjectFileService[]
   members(session: Session): Promise<ProjectFileService[]>
 }
 
@@ -41,6 +43,8 @@ export interface ProjectFileService {
   namesImage?: boolean
   /** Packs and uploads it. @returns undefined if the user interrupted that */
   prepare(uploads: Uploads): Promise<WantedService | undefined>
+  /** Runs the part of `prepare` that needs no cluster, and writes nothing. @throws the same errors */
+  check?(): Promise<void>
   /** Returns the file and line of one of its keys, or of the service. */
   placeOf?(key?: string): string
 }

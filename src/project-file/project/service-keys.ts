@@ -214,6 +214,7 @@ const {
   instances: _instances,
   detectedScratch: _detected,
   pythonService: _python,
+  typeScriptService: _typeScript,
   managedDatabase: _managed,
   managedBucket: _bucket,
   ...fields

@@ -47,9 +47,12 @@ export async function staysProcess(session: Session, service: string, flags: Pac
   return current !== undefined && !(ENGINE_LABEL in current.placement.labels)
 }
 
-/** @throws {CliError} P2P_CLI_USAGE if a setting would have no effect on the packed service */
+/**
+ * @param session needed only for a service that keeps its current kind of job
+ * @throws {CliError} P2P_CLI_USAGE if a setting would have no effect on the packed service
+ */
 export async function checkOptions(
-  session: Session,
+  session: Session | undefined,
   packed: PackedBundle,
   spec: ServiceSettings,
   nameOf: NameOf,
@@ -84,7 +87,7 @@ export async function checkOptions(
   const unroutable = (reason: string): Error =>
     new SpecError('hosts', `${nameOf('hosts')} cannot route to ${name}, because ${reason}`)
   const isNewJob = spec.once === true || spec.cron !== undefined
-  if (isNewJob || (spec.job && (await currentDeployment(session, service))?.job)) {
+  if (isNewJob || (spec.job && session && (await currentDeployment(session, service))?.job)) {
     throw unroutable(
       `it is a job. Deploy it without ${nameOf('hosts')}${isNewJob ? '' : ', or as a service with --no-job'}`,
     )

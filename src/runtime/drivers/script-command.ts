@@ -122,8 +122,6 @@ function loadRequest(
     manifest: { name: spec.name },
     site: undefined,
     sdkUrl,
-    translated: {},
-    shared: [],
     config: spec.config,
     secrets: spec.secrets,
     dataDirectory: env['P2P_DATA'] ?? confinement.dataDirectory,

@@ -3,9 +3,11 @@ import { existsSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 import { basename, join, posix } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { isWithin } from '../../base/system/is-within.ts'
 import { messageWithLocation } from '../definition/module-loader.ts'
 import { importedFile, isRelative } from '../definition/source-imports.ts'
 import { showSourceLines, transpile } from '../definition/transpile.ts'
+import { aliasedPaths } from '../definition/typescript-config.ts'
 import type { LoadRequest } from './child-message.ts'
 
 /** See `SCRIPT` in runtime/contract/script.ts. */
@@ -22,7 +24,7 @@ const QUERY = '?script'
 export async function importScript(script: ScriptFile, { folder, sdkUrl }: LoadRequest): Promise<void> {
   const placeOf = (path: string): string => join(folder, posix.relative(`/${script.folder}`, posix.join('/', path)))
   // Packages are looked up from the service's folder, wherever the script is.
-  const isInside = placeOf(script.path).startsWith(folder)
+  const isInside = isWithin(placeOf(script.path), folder)
   const path = isInside ? placeOf(script.path) : join(folder, basename(script.path))
   const url = pathToFileURL(path).href + QUERY
 
@@ -33,10 +35,14 @@ export async function importScript(script: ScriptFile, { folder, sdkUrl }: LoadR
     'p2p-core/service': sdkUrl,
     'p2p-core/script': new URL(sdkUrl.endsWith('.ts') ? '../script.ts' : 'script.js', sdkUrl).href,
   }
-  const deployedFile = (specifier: string): string => {
-    const place = placeOf(posix.join(posix.dirname(script.path), specifier))
-    const file = importedFile(`./${basename(place)}`, place)
+  const deployedName = (specifier: string): string => {
+    const places = isRelative(specifier)
+      ? [placeOf(posix.join(posix.dirname(script.path), specifier))]
+      : aliasedPaths(specifier, path).aliased
+    const file = places.map((place) => importedFile(place, path)).find((each) => each !== undefined)
     if (file !== undefined) return pathToFileURL(file).href
+    if (!isRelative(specifier)) return specifier
+
     throw new Error(
       `${script.path} imports ${specifier}, which is not deployed with the service. Only the script is sent, so move that code into it`,
     )
@@ -53,7 +59,7 @@ export async function importScript(script: ScriptFile, { folder, sdkUrl }: LoadR
       const own = specifier === url ? url : ownModules[specifier]
       if (own !== undefined) return { url: own, shortCircuit: true }
       if (context.parentURL !== url) return next(specifier, context)
-      return next(isRelative(specifier) ? deployedFile(specifier) : specifier, { ...context, parentURL: standIn })
+      return next(deployedName(specifier), { ...context, parentURL: standIn })
     },
     load: (each, context, next) =>
       each === url ? { format: 'module', source, shortCircuit: true } : next(each, context),

@@ -95,7 +95,7 @@ test('a script runs as a service of its project', async (t) => {
   await t.test('with private methods, tasks and events, also if nothing awaits them at the top level', async () => {
     const source = `${SDK}async function main() {
         await events.publish('ledger.noted', { text: 'event' })
-        await tasks.result((await proxy.ledger.later.note({ text: 'task' })).id)
+        await tasks.result((await proxy.ledger.later.note({ text: 'task' })).task)
         console.log(await proxy.ledger.caller(), process.env.REGION)
       }
       main()`
@@ -103,7 +103,7 @@ test('a script runs as a service of its project', async (t) => {
 
     const python = `${PYTHON_SDK}async def main():
   await events.publish("ledger.noted", {"text": "Python event"})
-  await tasks.result((await proxy.ledger.later.note(text="Python task"))["id"])
+  await tasks.result((await proxy.ledger.later.note(text="Python task"))["task"])
   print(await proxy.ledger.caller(), end=" ")
 asyncio.run(main())
 print(run_async(proxy.ledger.reserved()))`
@@ -130,13 +130,7 @@ print(run_async(proxy.ledger.reserved()))`
 
   await t.test('and its errors and exit code reach the terminal', async () => {
     await fails(3, /^$/, 'shop-ledger', 'a.ts', 'process.exitCode = 3')
-    await fails(
-      1,
-      /^Error: no luck\n.*a\.ts:2/,
-      'shop-ledger',
-      'a.ts',
-      "type A = 1\nthrow new Error('no luck')",
-    )
+    await fails(1, /^Error: no luck\n.*a\.ts:2/, 'shop-ledger', 'a.ts', "type A = 1\nthrow new Error('no luck')")
     await fails(1, /SyntaxError: .*\(a\.ts:1:7\)/, 'shop-ledger', 'a.ts', 'const = 1')
     await fails(1, /imports \.\/b\.ts, which is not deployed/, 'shop-ledger', 'a.ts', "import './b.ts'")
     await fails(3, /^$/, 'shop-ledger', 'a.py', 'raise SystemExit(3)')

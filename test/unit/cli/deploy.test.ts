@@ -363,10 +363,10 @@ suite('p2p deploy', () => {
 
   test('names the file and the fix when a folder cannot be packed', async (t) => {
     const { user, node } = await shop(t)
-    writeFileSync(join(user.folder, 'shop/manifest.json'), '{"name": "shop"}')
+    writeFileSync(join(user.folder, 'shop/manifest.json'), '{"name": "shop", "version": "next"}')
     const { code, stderr } = await user.run('deploy', 'shop')
     assert.notEqual(code, 0)
-    assert.match(stderr, /"main\.\w+" has no "version".*manifest\.json/s)
+    assert.match(stderr, /"manifest.json" has an invalid version "next": expected/)
     assert.equal(asked(node, 'POST /api/artifacts').length, 0)
   })
 

@@ -5,6 +5,7 @@ import { CliError, messageOf, usageError } from '../../../base/errors.ts'
 import { hasPythonService } from '../../../builds/detect/detect-service.ts'
 import { type Child, startChild } from '../../../platform/os/index.ts'
 import { pythonDirectory } from '../../../platform/release-files.ts'
+import { checkDeployable } from '../../../project-file/develop/check-deployable.ts'
 import { LOCAL_ENVIRONMENT } from '../../../project-file/develop/local-file.ts'
 import { findLocalProject } from '../../../project-file/project/local-project.ts'
 import { requireFolder } from '../../../project-file/service/service-folder.ts'
@@ -55,6 +56,8 @@ async function test(cli: CliContext, directory: string | undefined, flags: Flags
   const isPython = hasPythonService(folder)
   const unsupported = (['watch', 'inspect'] as const).find((flag) => flags[flag] !== undefined)
   if (isPython && unsupported) throw usageError(`--${unsupported} applies only to tests in TypeScript. Remove it`)
+
+  await checkDeployable(cli, folder)
 
   // In CI, an outdated file is for "p2p types --check" to find.
   if (!cli.environment['CI']) await updateTypes(cli, folder)

@@ -19,8 +19,11 @@ export function locatedRefusal<Refusal extends DeployPlan['refusals'][number]>(
 ): Refusal {
   const { code, key, grant } = refusal
   const place = placeOf(grant ? 'grant' : (key?.replace(/\W.*/s, '') ?? KEYS[code]))
-  const message = grant
-    ? `it needs permissions that are not granted: set "grant: [${grant.join(', ')}]"`
-    : refusal.message
+  const message = grant ? missingGrantText(grant) : refusal.message
   return { ...refusal, message: `${place}: ${message}` }
+}
+
+/** @param grant all that the service requests */
+export function missingGrantText(grant: readonly string[]): string {
+  return `it needs permissions that are not granted: set "grant: [${grant.join(', ')}]"`
 }

@@ -121,7 +121,9 @@ export class PythonDriver implements Driver {
     const environment = join(load.folder, PYTHON_PACKAGES)
     const python = findCommand('python3', load.folder, path) ?? nodePython()
     const own = pythonDirectory()
-    const ofDeveloper = spec.source ? [...installationOf(python, path, () => true), ...(spec.source.siblings ?? [])] : []
+    const ofDeveloper = spec.source
+      ? [...installationOf(python, path, () => true), ...(spec.source.siblings ?? [])]
+      : []
 
     return {
       instance: id,
@@ -134,7 +136,10 @@ export class PythonDriver implements Driver {
         ...(await childConfinement(this.#options.stateDirectory, spec, load)),
         executable: python,
         mainExecutable: nodePython(),
-        program: [...[own, root, packages].filter((each) => each !== undefined), ...ofDeveloper.filter((each) => existsSync(each))],
+        program: [
+          ...[own, root, packages].filter((each) => each !== undefined),
+          ...ofDeveloper.filter((each) => existsSync(each)),
+        ],
       },
       limits: { memoryMb, cpus, processes },
       lease: spec.lease,

@@ -27,6 +27,8 @@ const FILE_SEPARATOR = '\n#\0\n'
 /** A requirement that is a file or folder of the service. */
 const LOCAL_REQUIREMENT = /^\s*(?:-e\s*|-f\s*|--find-links[\s=]*)?\.|\.whl\s*$/m
 
+type Folders = readonly [string, ...string[]]
+
 export interface PythonPackagesNeeds {
   clock: Clock
   runBuildProcess(process: BuildProcess): Promise<ProcessExit>
@@ -51,7 +53,7 @@ export class PythonPackages {
    * @returns the folder with the packages; undefined if the service needs none from this node
    * @throws {RpcError} P2P_SERVICE_START_FAILED with pip's error
    */
-  async ensure({ name, folder }: ServiceSpec, python: string): Promise<string | undefined> {
+  async ensure({ name, folder, source }: ServiceSpec, python: string): Promise<string | undefined> {
     if (existsSync(join(folder, PYTHON_PACKAGES))) return undefined
     const requirements = await requirementsOf(folder)
     if (!/^\s*[^\s#]/m.test(requirements)) return undefined
@@ -62,7 +64,9 @@ export class PythonPackages {
     const packages = join(target, SITE_PACKAGES)
     if (existsSync(packages)) return packages
 
-    const installed = this.#installing.get(target) ?? this.#install(name, realpathSync(folder), python, target)
+    const installed =
+      this.#installing.get(target) ??
+      this.#install(name, [realpathSync(folder), ...(source?.siblings ?? [])], python, target)
     this.#installing.set(target, installed)
     await installed.finally(() => this.#installing.delete(target))
     return packages
@@ -83,14 +87,15 @@ export class PythonPackages {
     await Promise.allSettled(this.#installing.values())
   }
 
-  async #install(service: string, folder: string, python: string, target: string): Promise<void> {
+  /** @param folders the service's own, followed by those of its local packages */
+  async #install(service: string, folders: Folders, python: string, target: string): Promise<void> {
     const work = `${target}.new`
     await rm(work, { recursive: true, force: true })
     await mkdir(join(work, 'packages'), { recursive: true })
     this.#needs.logOf(service).write('INFO', `Installing the packages of ${REQUIREMENTS}`, {})
 
     try {
-      await this.#runPip(folder, python, work)
+      await this.#runPip(folders, python, work)
       await mkdir(target, { recursive: true })
       await rename(join(work, 'packages'), join(target, SITE_PACKAGES))
     } finally {
@@ -104,7 +109,7 @@ export class PythonPackages {
     }
   }
 
-  async #runPip(folder: string, python: string, work: string): Promise<void> {
+  async #runPip([folder, ...siblings]: Folders, python: string, work: string): Promise<void> {
     const late = new AbortController()
     const limit = this.#needs.clock.after(INSTALL_MS_MAX, () => {
       late.abort(installError(`pip did not finish within ${INSTALL_MS_MAX / 60_000} minutes`))
@@ -122,7 +127,11 @@ export class PythonPackages {
         env: { HOME: work, TMPDIR: work },
         path: [],
         writable: [work],
-        readable: [folder, ...installationOf(python, servicePath(), () => true).filter((path) => existsSync(path))],
+        readable: [
+          folder,
+          ...siblings,
+          ...installationOf(python, servicePath(), () => true).filter((path) => existsSync(path)),
+        ],
         memoryMb: INSTALL_MEMORY_MB,
         isUrgent: true,
         signal: AbortSignal.any([this.#stopping.signal, late.signal]),

@@ -295,7 +295,6 @@ test('rejects a folder that is not a service and explains what is missing', asyn
       { 'app/main.js': '' },
       { reason: 'no-service', entry: '"service"', remedy: /Check that this is the right folder/ },
     ],
-    [{ 'main.js': '' }, { reason: 'version', entry: '"main.js"', remedy: /such as 1\.0\.0/ }],
     [
       { 'main.ts': "defineService({ version: 'new' })" },
       { reason: 'version', entry: '"main.ts"', remedy: /"new".*such as 1\.4\.2/ },

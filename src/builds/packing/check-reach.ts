@@ -11,6 +11,7 @@ import { wordsOf } from './ignored-files.ts'
 import { dependenciesOf, findPackage, readPackageJson } from './installed-packages.ts'
 import { liveImportsOf } from './source-imports.ts'
 
+const MOVE_FIX = 'Move it into the folder, or into a package that the service depends on'
 const REQUIREMENTS = 'requirements.txt'
 
 /** @param path an absolute path @returns whether the nodes get that file */
@@ -35,18 +36,21 @@ export function checkCommandPaths(
     const outside = known.find((word) => isRelative(word) && !isWithin(resolve(folder, word), top) && has(folder, word))
     if (outside === undefined) continue
 
-    const viaPackage = pathInPackage(folder, resolve(folder, outside))
-    const fix = viaPackage
-      ? `Write ${viaPackage} instead`
-      : 'Move it into the folder, or into a package that the service depends on'
+    const fix = fixThroughPackage(folder, resolve(folder, outside)) ?? MOVE_FIX
     throw invalidFolder(key, outside, `is named in "${key}", but is outside the folder that is deployed. ${fix}.`)
   }
 }
 
-function pathInPackage(folder: string, path: string): string | undefined {
+function fixThroughPackage(folder: string, path: string): string | undefined {
   for (const name of dependenciesOf(readPackageJson(folder))) {
     const found = findPackage(folder, name)
-    if (found !== undefined && isWithin(path, found)) return `node_modules/${name}/${shownFrom(found, path)}`
+    if (found === undefined || !isWithin(path, found)) continue
+
+    const specifier = `${name}/${shownFrom(found, path)}`
+    // npm installs a workspace's packages at its root, where only an import finds them.
+    return has(folder, `node_modules/${specifier}`)
+      ? `Write node_modules/${specifier} instead`
+      : `Run a file in the folder instead, which imports "${specifier}"`
   }
   return undefined
 }

@@ -33,7 +33,7 @@ function defaultsOf(deployment: Deployment, manifest: Manifest): Partial<Deploym
 
 /** Names the opt-outs when a deploy gives the production defaults to a service that has run without them. */
 export function productionDefaultsNotes(base: Deployment | undefined, next: Deployment, manifest: Manifest): string[] {
-  if (!base || base.hasProductionDefaults || !next.hasProductionDefaults) return []
+  if (!base || base.hasProductionDefaults || !next.hasProductionDefaults || manifest.typeScriptService) return []
 
   const notes = []
   if (!(PRODUCTION_DEFAULTS in { ...manifest.env, ...next.env, ...next.inherited?.env }))

@@ -47,14 +47,11 @@ test('what passes p2p test and p2p dev also deploys, by command and by push', as
       () => command(...connect),
       ({ isPassed }) => isPassed,
     )
-    const { last_push: push } = await eventually(
-      async () =>
-        JSON.parse(await p2pRunner({ cwd })('repos', '-o', 'json')).find(
-          (each: { name: string }) => each.name === name,
-        ),
-      (found) => /succeeded|failed/.test(found?.last_push?.state),
+    await eventually(
+      async () => JSON.parse(await p2pRunner({ cwd })('repos', '-o', 'json')) as { name: string; last_push?: object }[],
+      (listed) => listed.some((each) => each.name === name && each.last_push),
     )
-    const pushed = { isPassed: push.state === 'succeeded', output: (await command('repos', 'log', name)).output }
+    const pushed = await command('repos', 'log', name, '--follow')
 
     return { tested, developed, deployed, pushed }
   }

@@ -70,7 +70,7 @@ function workspace(kind = 'dependencies', main = answering('answer', "import { a
       'package.json': json({ workspaces: ['apps/*', 'packages/*'] }),
       'apps/api/package.json': json({ name: 'api', [kind]: { db: '*' } }),
       'apps/api/main.ts': main,
-      'apps/api/migrate.js': "import 'db'",
+      'apps/api/migrate.js': "import 'db/migrate.js'",
       'packages/db/package.json': json({ name: 'db', version: '1.0.0', main: 'index.js' }),
       'packages/db/index.js': 'export const answer = 42',
       'packages/db/migrate.js': '',
@@ -100,7 +100,7 @@ export const LAYOUTS: Record<string, Layout> = {
     keys: { build: true },
   },
   // Nothing asks for a build, but a commit has no packages.
-  installed: { ...workspace(), keys: { release: 'node node_modules/db/migrate.js' } },
+  installed: { ...workspace(), keys: { release: 'node migrate.js' } },
   tooled: { ...workspace('devDependencies', answering()), keys: { release: 'node migrate.js' } },
 }
 

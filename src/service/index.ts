@@ -44,6 +44,7 @@ export {
   isModule,
   isRelative,
   isTypeScriptSource,
+  outsideFilesOf,
   readSource,
   relativeImport,
   sourceFilesOf,

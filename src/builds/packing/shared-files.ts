@@ -1,4 +1,4 @@
-import { lstatSync, readFileSync, realpathSync } from 'node:fs'
+import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { dirname, join, posix, relative, sep } from 'node:path'
 import { utf8 } from '../../base/binary/bytes.ts'
 import { isCredentialName } from '../../base/secrets/credential-name.ts'
@@ -28,6 +28,8 @@ import { type IgnoredFiles, ignoredFiles } from './ignored-files.ts'
 const SHARED_FOLDER = '_shared'
 /** A path that leads to more files is more likely a folder of data than one of templates. */
 const FILES_PER_REFERENCE_MAX = 1_000
+/** Outside the service's folder, a file is left out on a mere suspicion, because the user has not put it there to be deployed. */
+const PRIVATE_NAME = /^\.(git|p2p)$|^\.?(secrets?|credentials?|keys?)(\.(json|ya?ml|toml|txt))?$|\.(key|p12|pfx)$/i
 const NAMES_SHOWN_MAX = 8
 
 interface Module {
@@ -54,13 +56,14 @@ export async function addShared(folder: string, files: Map<string, PackedFile>):
   const search = new SharedSearch(folder)
   await search.follow(own.map((path) => join(folder, path)))
 
-  const { modules, read } = search
+  const { modules } = search
+  const others = search.read.union(search.imported)
   const referenced = [...modules.values()].flatMap(({ references }) => references.map(({ path }) => join(path, '_')))
-  const top = commonFolder([folder, ...modules.keys(), ...read, ...referenced])
+  const top = commonFolder([folder, ...modules.keys(), ...others, ...referenced])
   const placeOf = (file: string): string =>
     slashed(isWithin(file, folder) ? relative(folder, file) : join(SHARED_FOLDER, relative(top, file)))
 
-  for (const file of read) files.set(placeOf(file), fileOnDisk(placeOf(file), file, lstatSync(file)))
+  for (const file of others) files.set(placeOf(file), fileOnDisk(placeOf(file), realpathSync(file), statSync(file)))
   for (const [file, module] of modules) {
     const text = movedSource(file, module, folder, placeOf)
     // `readSource` rewrites path aliases too, because they may lead out of the folder.
@@ -91,6 +94,8 @@ function movedSource(file: string, module: Module, folder: string, placeOf: (fil
 /** Follows the imports and paths of a service's modules, and decides which of the files that they read may be packed. */
 class SharedSearch {
   readonly modules = new Map<string, Module>()
+  /** The other files outside the folder that the modules import, such as JSON. */
+  readonly imported = new Set<string>()
   /** The files outside the folder that the modules read. */
   readonly read = new Set<string>()
   readonly #folder: string
@@ -116,7 +121,7 @@ class SharedSearch {
 
       for (const { file } of imports.filter((each) => !isWithin(each.file, this.#folder))) {
         if (isScript(file)) queue.add(file)
-        else this.modules.set(file, { source: readSource(file), imports: [], references: [] })
+        else this.imported.add(file)
       }
       for (const file of this.read) if (isScript(file)) queue.add(file)
     }
@@ -185,7 +190,7 @@ class SharedSearch {
     if (!facts.isFile() || realpathSync(file) !== file) return 'it is a symbolic link or a special file'
     if (facts.size > BUNDLE_LIMITS.fileBytesMax || nameFault(path)) return 'a bundle cannot hold its size or name'
 
-    const isPrivate = path.split('/').some((name) => isCredentialName(name) || name === '.git' || name === '.p2p')
+    const isPrivate = path.split('/').some((name) => isCredentialName(name) || PRIVATE_NAME.test(name))
     if (isPrivate || (await credentialIn(readable(fileOnDisk(path, file, facts)))) !== undefined)
       return 'it may hold credentials'
 

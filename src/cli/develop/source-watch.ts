@@ -1,10 +1,10 @@
 import { existsSync, watch } from 'node:fs'
-import { basename, dirname, join, sep } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { MAIN_FILES, packageFolders } from '../../runtime/index.ts'
-import { sourceFilesOf } from '../../service/index.ts'
+import { outsideFilesOf } from '../../service/index.ts'
 import { watchFolder } from './watch-folder.ts'
 
-/** Watches a service's folder, and what it imports from outside: files and packages in the same repository. */
+/** Watches a service's folder, and what it uses from outside: files and packages in the same repository. */
 export class SourceWatch {
   readonly #folder: string
   readonly #onChange: (path: string) => void
@@ -51,7 +51,7 @@ export function watchFiles(files: readonly string[], onChange: (path: string) =>
 
 async function watchImports(folder: string, onChange: (path: string) => void): Promise<() => void> {
   const main = MAIN_FILES.map((name) => join(folder, name)).find(existsSync)
-  const shared = main === undefined ? [] : [...sourceFilesOf(main)].filter((file) => !file.startsWith(folder + sep))
+  const shared = main === undefined ? [] : outsideFilesOf(main)
   const linked = (await packageFolders(folder)).filter((path) => basename(path) !== 'node_modules')
 
   const ends = [watchFiles(shared, onChange), ...linked.map((path) => watchFolder(path, onChange))]

@@ -8,7 +8,7 @@ import { tryOr } from '../../base/try-or.ts'
 const STRING = String.raw`'[^'\n\\]*'|"[^"\n\\]*"|${'`[^`\\n\\\\]*`'}`
 const MODULE_URL = String.raw`import\.meta\.url`
 const MODULE_FILE = String.raw`import\.meta\.filename|__filename|(?:\w+\.)?fileURLToPath\(\s*${MODULE_URL}\s*\)`
-const MODULE_FOLDER = String.raw`import\.meta\.dirname|__dirname|(?:\w+\.)?dirname\(\s*(?:${MODULE_FILE})\s*\)`
+const MODULE_FOLDER = String.raw`import\.meta\.dirname|__dirname|\b(?:\w+\.)?dirname\(\s*(?:${MODULE_FILE})\s*\)`
 const AS_URL = new RegExp(
   String.raw`(?<=new URL\(\s*)(?:${STRING})(?=\s*,\s*${MODULE_URL})|(?<=import\.meta\.resolve\(\s*)(?=.\.)(?:${STRING})`,
   'g',

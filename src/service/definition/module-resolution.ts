@@ -119,7 +119,9 @@ function resolveFile(
 
 function sourceFileOf(specifier: string, parentURL: string | undefined, isOwn: boolean): string | undefined {
   // The script of a worker or fork may be named as it would be after compiling.
-  if (specifier.startsWith('file:')) return importedFile(fileURLToPath(specifier), fileURLToPath(specifier))
+  const isEntry = parentURL === undefined || parentURL.endsWith('/')
+  if (specifier.startsWith('file:') && (isEntry || isOwn))
+    return importedFile(fileURLToPath(specifier), fileURLToPath(specifier))
 
   const isSource = isOwn || TYPESCRIPT.test(parentURL ?? '')
   const isLocal = isSource && parentURL?.startsWith('file:') && isRelative(specifier)

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { isWithin } from '../../base/system/is-within.ts'
 import { tryOr } from '../../base/try-or.ts'
 import { fileReferences, referencedFiles } from './file-references.ts'
-import { aliasedPaths } from './typescript-config.ts'
+import { aliasedPaths, configFilesOf } from './typescript-config.ts'
 
 /* Finds the imports in a service's source files without running them. */
 
@@ -97,6 +97,17 @@ export function sourceFilesOf(main: string, withScripts = true): Set<string> {
       if (found !== undefined && isModule(found) && isFile(found)) files.add(found)
   }
   return files
+}
+
+/** Lists the files outside a service's folder that its modules import or read, and those that configure them. */
+export function outsideFilesOf(main: string): string[] {
+  const folder = dirname(main)
+  const used = [...sourceFilesOf(main)].flatMap((file) => {
+    const source = readSource(file)
+    const configs = configFilesOf(file).map(({ path }) => path)
+    return [...sharedImports(folder, file, source), ...sharedReads(folder, file, source), ...configs]
+  })
+  return [...new Set(used)].filter((file) => !isWithin(file, folder) && isFile(file))
 }
 
 /** Finds the files outside `folder` that a source file imports by relative paths. */

@@ -64,10 +64,15 @@ export const SNIPPETS: readonly Snippet[] = [
   ),
   typescript(
     'workers of plain JavaScript',
-    `const code = "require('node:worker_threads').parentPort.postMessage(require('node:fs').existsSync('/no/such/file'))"
+    `const code = "require('node:worker_threads').parentPort.postMessage(6 * 7)"
     const script = new URL('./plain-worker.cjs', import.meta.url)
     return [await answer(new Worker(code, { eval: true })), await answer(new Worker(script))]`,
-    { files: { 'plain-worker.cjs': "require('node:worker_threads').parentPort.postMessage(require.main === module)" } },
+    {
+      files: {
+        'plain-worker.cjs':
+          "require('node:worker_threads').parentPort.postMessage([require.main === module, require('node:fs').existsSync('/no/such/file')])",
+      },
+    },
   ),
   typescript(
     'workers and forks of TypeScript',

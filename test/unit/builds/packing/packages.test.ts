@@ -78,7 +78,7 @@ test('packs the files that modules read outside the folder, except private ones,
   await writeFolder(top, {
     '.gitignore': 'dump.sql\nvault/\n',
     'app/manifest.json': MANIFEST,
-    'app/main.ts': `import '../shared/mail.ts'\nimport '../shared/any.ts'\n${reads('../.env', '../vault/token.txt', '..')}`,
+    'app/main.ts': `import '../shared/mail.ts'\nimport '../shared/any.ts'\n${reads('../.env', '../vault/token.txt', '../secrets/db', '..')}`,
     'shared/mail.ts': reads('./templates/', './link.txt', './absent.txt'),
     'shared/any.ts': 'export const pathOf = (name: string) => new URL(name, import.meta.url)',
     'shared/unused.txt': 'private',
@@ -87,6 +87,7 @@ test('packs the files that modules read outside the folder, except private ones,
     'shared/templates/id_rsa': 'private',
     'vault/token.txt': 'private',
     '.env': 'KEY=private',
+    'secrets/db': 'private',
   })
   await symlink(join(top, 'shared/unused.txt'), join(top, 'shared/link.txt'))
   await run('git', ['init', '-q'], { cwd: top })
@@ -96,7 +97,7 @@ test('packs the files that modules read outside the folder, except private ones,
   assert.deepEqual(paths, [...shared, 'main.ts', 'manifest.json'])
 
   const warnings = notes.filter((note) => note.startsWith('Warning')).join('\n')
-  for (const name of ['../.env', 'token.txt', 'dump.sql', 'id_rsa', 'link.txt', 'any.ts'])
+  for (const name of ['../.env', 'secrets/db', 'token.txt', 'dump.sql', 'id_rsa', 'link.txt', 'any.ts'])
     assert.ok(warnings.includes(name), `${name} is not in: ${warnings}`)
 })
 

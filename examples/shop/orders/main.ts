@@ -1,5 +1,4 @@
-import { defineService, method, type ServiceClient, z } from 'p2p-core/service'
-import type stockService from '../stock/main.ts'
+import { defineService, method, z } from 'p2p-core/service'
 import { refundMethods } from './refunds.ts'
 
 export default defineService({
@@ -14,7 +13,7 @@ export default defineService({
       params: z.strictObject({ order: z.string().min(1), item: z.string() }),
       result: z.object({ cents: z.int() }),
       async handler({ order, item }, { service }) {
-        const stock = service.proxy.stock as ServiceClient<typeof stockService>
+        const { stock } = service.proxy
 
         const { cents } = await stock.reserve({ order, item })
         await stock.later.ship({ order })

@@ -459,7 +459,7 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
     }
   }
 
-  /** Says which methods are public under the service's scope, which can change while the service runs. */
+  /** Adds the methods that a grant opens, which can change while the service runs. An unmarked one stays listed, because operators may call it. */
   #describe(service: ServiceLifecycle | InstancePool): ServiceDescription {
     const description = service.describe()
     const scope = this.scopes.of(service.name)
@@ -467,7 +467,7 @@ export class ServiceManager implements ServiceDirectory, Caller, RpcEndpoint, Se
 
     return {
       ...description,
-      methods: description.methods.map((each) => ({ ...each, isPublic: isPublicIn(scope, each) })),
+      methods: description.methods.map((each) => ({ ...each, isPublic: each.isPublic || isPublicIn(scope, each) })),
     }
   }
 

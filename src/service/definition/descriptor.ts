@@ -24,7 +24,7 @@ export interface MethodDescriptor {
   topics?: readonly string[]
   /** Whether users and all services may call the method. If false, only its own project may. `isPublicIn` has the exceptions. */
   isPublic: boolean
-  /** Set for a Python method without the option `public`. It is private in a project, and public outside projects. */
+  /** Set for a Python method without the option `public`. In a project, only its services and operators may call it. Outside projects, it is public. */
   isUnmarked?: boolean
   /** If set, only these services may call the method. Users may not call it. */
   callers?: readonly string[]

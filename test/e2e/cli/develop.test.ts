@@ -251,7 +251,7 @@ class Run(BaseService):
 
   await writeFolder(cwd, { 'all/p2p.yaml': 'name: shop\nservices:\n  words: { path: words }' })
   const project = await start()
-  await assert.rejects(call('shop-words/shout', 'text=a'), /public=True/)
+  assert.equal(await call('shop-words/shout', 'text=a'), 'A')
   await assert.rejects(call('visits/add'))
   assert.equal(await project.stop(), 0)
 })

@@ -17,7 +17,7 @@ import { service } from '../support/service-node.ts'
 const skip = isLeftOut('python tools') || isLeftOut('bubblewrap')
 
 const STOCK = `seen = []
-@service_method
+@service_method(public=False)
 async def reserve(self, item: str, count: int = 1) -> list[str]:
   await self.events.publish("reserved", {"item": item, "count": count})
   return [item, tiny.VERSION, self.secrets["KEY"], os.environ["MODE"], self.config["unit"]]

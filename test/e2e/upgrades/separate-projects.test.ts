@@ -116,7 +116,8 @@ test('productions keep what they relied on through an upgrade from 3.20, and not
   await t.test('the upgraded leader turns what productions relied on into grants', async () => {
     await newCli('upgrade', tarball)
     await until(async () => (await p2p(['status'], { cwd })).stdout, /books has grants that no admin has confirmed/)
-    await until(() => call('shop-pay/unused'), /has no method unused.*public=True/)
+    await until(ask('mailer', 'shop-pay', 'unused'), /ACCESS_DENIED/)
+    await until(() => call('shop-pay/unused'), /^unused$/)
     await productionWorks('after')
 
     assert.deepEqual(await grantsOf('books'), ['mailer', 'shop', 'mailer/inner'])
@@ -130,7 +131,7 @@ test('productions keep what they relied on through an upgrade from 3.20, and not
     await newCli('projects', 'allow', 'books', 'mailer', 'mailer/inner', 'shop')
     await newCli('projects', 'allow', 'shop', 'shop-api/inner', 'shop-pay/used', '--remove')
 
-    await until(() => call('shop-pay/used'), /has no method used/)
+    await until(ask('mailer', 'shop-pay', 'used'), /ACCESS_DENIED/)
     await until(ask('books-api', 'shop-api', 'inner'), /ACCESS_DENIED/)
     await hears('shop-api', 'books-api', 'order-kept')
     await until(async () => `${(await p2p(['status'], { cwd })).stdout.includes('no admin has confirmed')}`, /false/)

@@ -44,7 +44,9 @@ export function refusalOf(
       return unlistedCallerRefusalOf(method, caller, scope)
     case 'person':
       if (method.callers) return deniedError(caller, method, onlyServices(method.callers))
-      if (!isPublicIn(scope, method)) return deniedError(caller, method, notPublic(method, self, scope))
+      // Whoever may deploy a project could call its unmarked Python methods from a script anyway.
+      if (!isPublicIn(scope, method) && !(method.isUnmarked && RANK[caller.role] >= RANK.operator))
+        return deniedError(caller, method, notPublic(method, self, scope))
       if (RANK[caller.role] >= RANK[method.requiredRole]) return undefined
       return deniedError(
         caller,

@@ -13,6 +13,7 @@ import type { LocalProject } from '../../project-file/project/local-project.ts'
 import type { WantedService } from '../../project-file/project/project.ts'
 import type { ServiceKeys } from '../../project-file/project/service-keys.ts'
 import { type ServiceSpec, systemTools } from '../../runtime/index.ts'
+import { refreshTypes } from '../typescript/types-file.ts'
 import { DevScreen } from './dev-screen.ts'
 import { DEVELOPMENT_PROFILE } from './development-name.ts'
 import { developmentConfig, type ReadyNode } from './development-node.ts'
@@ -49,6 +50,7 @@ export class DevelopedProject implements Development {
   readonly #root: string
   readonly #options: DevelopedProjectOptions
   readonly #deploys = new Reloader(() => this.#deployQuietly(), DEBOUNCE_MS)
+  readonly #types = new Reloader(() => this.#updateTypes(), DEBOUNCE_MS)
   readonly #gate = new VersionGate()
   readonly #stopping = new AbortController()
   /** See `SourceLink.attempt`. */
@@ -143,6 +145,7 @@ export class DevelopedProject implements Development {
   async stop(): Promise<void> {
     this.unwatch()
     await this.#deploys.stop()
+    await this.#types.stop()
     await Promise.all(this.#watched.map((member) => member.stop()))
     this.#sites?.stop()
   }
@@ -179,6 +182,18 @@ export class DevelopedProject implements Development {
     } finally {
       this.#isDeploying = false
       this.#gate.open()
+      this.#types.request()
+    }
+  }
+
+  async #updateTypes(): Promise<void> {
+    if (!this.#project || this.#stopping.signal.aborted) return
+
+    try {
+      for (const file of await refreshTypes(this.#cli, this.#root)) this.screen.say(`Updated ${file}`)
+    } catch (error) {
+      // The details are those of a service that cannot start, which has shown them.
+      this.#sayOnce(`The types were not updated. ${messageOf(error).split('\n')[0]}`)
     }
   }
 
@@ -296,6 +311,7 @@ export class DevelopedProject implements Development {
       redeploy: () => this.#deploys.request(),
       onLoaded: async (service: string) => {
         this.#sites?.reload()
+        this.#types.request()
         this.#noteWebServices(node)
         await node.showCalls(service)
       },

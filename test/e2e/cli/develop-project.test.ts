@@ -91,6 +91,9 @@ test('the whole shop runs unchanged, keeps its data, and leaves no process behin
   await dev.said(/shop-delivery reloaded/)
   assert.match(await order('lamp'), /arrives on 2030-01-02/)
 
+  edit('delivery/main.py', 'Returns the day', 'Returns the date')
+  await dev.said(/Updated services\.ts/)
+
   edit('web/server.js', '<h1>Shop', '<h1>Store')
   await dev.said(/shop-web reloaded/)
   assert.match(await visit(`http://localhost:${sitePort}/`), /<h1>Store/)

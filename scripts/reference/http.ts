@@ -10,7 +10,7 @@ import { byTopic, code, described, type Regions, table } from './markdown.ts'
 const TOPICS = {
   'Projects and operations': / \/api\/(?:projects|outdated|operations)/,
   'Deployed services and secrets': / \/api\/(?:deployments|secrets)/,
-  'Services on a node': / \/(?:services|rpc|api\/dashboard\/control-service)/,
+  Services: / \/(?:services|rpc|api\/services|api\/dashboard\/control-service)/,
   'Repositories, previews and templates': / \/api\/(?:repos|previews|proposals|templates)/,
   'Bundles and images': / \/api\/(?:artifacts|images|layers|segments)/,
   Tasks: / \/api\/tasks/,

@@ -95,6 +95,7 @@ export interface RouteSchemas {
     response: typeof coordinators.CHANGED_COORDINATORS
   }
 
+  'GET /api/services': { query: typeof servicesIn.CLUSTER_SERVICES_QUERY; response: typeof services.CLUSTER_SERVICES }
   'GET /services': { response: typeof services.SERVICES }
   'GET /services/{name}': { query: typeof servicesIn.GET_SERVICE_QUERY; response: typeof services.SERVICE_DETAILS }
   'POST /services/{name}/restart': { response: typeof services.CONTROLLED_SERVICE }

@@ -37,9 +37,9 @@ export type {
   DashboardMetrics,
   NodeService,
   ServicePoint,
-  ServiceStats,
   ServiceUsagePoint,
 } from '../telemetry/contract/dashboard-schemas.ts'
+export type { ClusterInstance, ClusterService, ClusterServiceState } from '../telemetry/contract/cluster-service.ts'
 export type { HistoryPoint, MachineMetrics } from '../telemetry/contract/machine-metrics.ts'
 export type { WhyAnswer } from '../telemetry/contract/why-schemas.ts'
 export type { CaRotation, IssuedCertificate, NodeBan } from '../pki/contract/enrolment.ts'
@@ -76,7 +76,6 @@ type WithSchemas<T> = {
 }
 
 export type ApiService = z.infer<typeof services.SERVICE>
-export type ApiServiceInstance = NonNullable<ApiService['runtime']>['instances'][number]
 export type ApiMethodDetails = WithSchemas<z.infer<typeof services.METHOD_DETAILS>>
 export type ApiServiceDetails = ApiService & {
   method_details: ApiMethodDetails[]

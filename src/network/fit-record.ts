@@ -100,7 +100,7 @@ function take(
 }
 
 /** The service without its methods and description. Private methods stay out, and their callers try them. */
-function shellOf({ idempotent, privateMethods, ...service }: ServiceRecord): ServiceRecord {
+function shellOf({ idempotent, privateMethods, isDeployed: _isDeployed, ...service }: ServiceRecord): ServiceRecord {
   return {
     ...service,
     description: '',

@@ -56,6 +56,8 @@ const nodeRecord = z.object({
         version: z.string().max(64),
         description: z.string().max(2_048),
         health: z.enum(['starting', 'healthy', 'failing', 'stopping']),
+        isStopped: z.literal(true).optional(),
+        isDeployed: z.literal(true).optional(),
         isAwaited: z.literal(true).optional(),
         ports: z.record(z.string().max(63), z.array(z.int().min(1).max(65_535)).max(SERVICE_PORTS_MAX)).optional(),
         methods: z.array(z.string().max(128)).max(512),

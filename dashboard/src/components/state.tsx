@@ -10,12 +10,13 @@ const TONES: Record<string, Tone> = {
   suspected: 'warn',
   starting: 'busy',
   stopping: 'warn',
-  backoff: 'warn',
   warning: 'warn',
   expiring: 'warn',
   draining: 'warn',
   'rolled-back': 'warn',
   dead: 'bad',
+  lost: 'bad',
+  restarting: 'bad',
   failing: 'bad',
   failed: 'bad',
   error: 'bad',
@@ -26,12 +27,6 @@ const TONES: Record<string, Tone> = {
 /** Returns the tone for a state reported by the node. Unknown states are neutral. */
 export function toneOf(word: string): Tone {
   return TONES[word] ?? 'off'
-}
-
-/** Returns the tone of a service, based on how many of its desired instances are healthy. */
-export function serviceTone({ wanted, healthy }: { wanted: number; healthy: number }): Tone {
-  if (healthy >= wanted) return wanted === 0 ? 'off' : 'ok'
-  return healthy === 0 ? 'bad' : 'warn'
 }
 
 /** Status icon: a disc, triangle, cross, ring or open ring. */

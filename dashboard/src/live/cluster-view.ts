@@ -8,7 +8,8 @@ import type {
   ApiLiveNode,
   MachineMetrics,
   NodeService,
-  ServiceStats,
+  ClusterService,
+  ClusterServiceState,
   ApiTimelineEvent,
 } from '../../../src/api/types.ts'
 import type { ProblemGroup } from './problems.ts'
@@ -21,10 +22,9 @@ const CALL_POINTS_MAX = 60
 const EVENTS_MAX = 1_000
 
 type ShownCluster = Pick<ApiClusterFacts, 'name' | 'node_id' | 'version'>
-type CallStats = Pick<ServiceStats, 'calls_per_s' | 'error_ratio' | 'p50_ms' | 'p99_ms'>
 
 /** Summary of a service across all nodes. Call stats are absent when metrics are unavailable. */
-export type ServiceSummary = Omit<ServiceStats, keyof CallStats> & Partial<CallStats>
+export type ServiceSummary = ClusterServiceState & Partial<ClusterService>
 
 /** How the page receives updates: pushed, polled or not at all. */
 export type Connection = 'connecting' | 'live' | 'polling' | 'offline'

@@ -39,7 +39,7 @@ export function hostTargets(
   hosts: readonly ApiHost[],
 ): { names: string[]; suggested: string } {
   const names = services.flatMap((each) =>
-    each.isBuiltIn || each.status?.deployment.job || isDatabase(each) ? [] : each.name,
+    each.origin === 'builtin' || each.status?.deployment.job || isDatabase(each) ? [] : each.name,
   )
   const routed = names.filter((name) => hosts.some(({ host, service }) => service === name && !host.includes('/')))
   const likely = routed.length > 0 ? routed : names

@@ -16,9 +16,10 @@ import { formatAmount, bytes, milliseconds, toUnixMs, percent, shortDigest } fro
 import { GraphLanes, type GraphOf, useMetricsHistory } from '../components/graphs/graph-lanes.tsx'
 import { PageLoading } from '../components/loading.tsx'
 import { Facts, Section } from '../components/section.tsx'
+import { InstanceState } from '../components/services/instances.tsx'
 import { NodeServiceButtons } from '../components/services/service-control.tsx'
 import { ShortLog } from '../components/logs/short-log.tsx'
-import { State, toneOf } from '../components/state.tsx'
+import { toneOf } from '../components/state.tsx'
 import { Ago } from '../components/time.tsx'
 import { ProblemHeader } from '../components/alerts/problem-header.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
@@ -89,14 +90,12 @@ export function NodePage() {
       <div className="page">
         <LatestOperation scope="node" subject={node.node_id} />
         <Graphs node={node} trouble={trouble} />
-        <div className="split">
-          <NodeServices node={node} />
-          <div className="stack">
-            {seesCluster && <DiskUseSection nodeId={nodeId} />}
-            <Section title="Details">
-              <NodeFacts node={node} />
-            </Section>
-          </div>
+        <NodeServices node={node} />
+        <div className="split split-even">
+          <Section title="Details">
+            <NodeFacts node={node} />
+          </Section>
+          {seesCluster && <DiskUseSection nodeId={nodeId} />}
         </div>
         <ShortLog of={{ node: nodeId }} />
       </div>
@@ -219,9 +218,19 @@ function Graphs({ node, trouble }: { node: ApiLiveNode; trouble: Problem | undef
 
 function NodeServices({ node }: { node: ApiLiveNode }) {
   const reported = useCluster((view) => view.nodeServices[node.node_id])
-  const isSilent = node.status === 'dead'
-  const rows = Object.entries(node.services)
-    .map(([name, service]) => ({ name, ...service, metrics: reported?.[name] }))
+  const services = useCluster((view) => view.services)
+  const rows = services
+    .flatMap(({ name, description, instances }) =>
+      instances
+        .filter((instance) => instance.node_id === node.node_id)
+        // The last report of a dead node is stale.
+        .map((instance) => ({
+          name,
+          description,
+          instance,
+          metrics: instance.state === 'lost' ? undefined : reported?.[name],
+        })),
+    )
     // Sort by memory usage, so that services that have their own process come first. Users are usually most interested in those services.
     .sort((a, b) => (b.metrics?.memory_bytes ?? -1) - (a.metrics?.memory_bytes ?? -1) || a.name.localeCompare(b.name))
   return (
@@ -229,7 +238,7 @@ function NodeServices({ node }: { node: ApiLiveNode }) {
       <DataTable
         label="Services"
         rows={rows}
-        keyOf={({ name }) => name}
+        keyOf={({ name, instance }) => `${name} ${instance.id}`}
         empty={
           <Empty title="No services on this node">
             <FirstDeployHint />
@@ -238,7 +247,7 @@ function NodeServices({ node }: { node: ApiLiveNode }) {
         columns={[
           {
             title: 'Service',
-            kind: 'grow',
+            kind: 'fits',
             cell: ({ name, description }) => (
               <Link to="/services/$service" params={{ service: name }} className="name" title={description}>
                 {escapeInvisible(name)}
@@ -248,24 +257,21 @@ function NodeServices({ node }: { node: ApiLiveNode }) {
           },
           {
             title: 'State',
-            // The last reported state of a dead node is stale.
-            cell: ({ status }) => <State word={isSilent ? 'unknown' : status} />,
-            sortBy: ({ status }) => status,
+            cell: ({ instance }) => <InstanceState instance={instance} />,
+            sortBy: ({ instance }) => instance.state,
           },
-          { title: 'Version', kind: 'wide', cell: ({ version }) => escapeInvisible(versionText(version)) },
-          stat('CPU', ({ cpu_percent: value }) => (isSilent ? undefined : value), percent),
-          stat('Memory', ({ memory_bytes: value }) => (isSilent ? undefined : value), bytes),
+          { title: 'Version', kind: 'wide', cell: ({ instance }) => escapeInvisible(versionText(instance.version)) },
+          stat('CPU', ({ cpu_percent: value }) => value, percent),
+          stat('Memory', ({ memory_bytes: value }) => value, bytes),
           {
             title: '',
             kind: 'num',
-            cell: ({ name, metrics }) => (
+            cell: ({ name, instance }) => (
               <span className="buttons">
                 <Link className="link" to="/logs" search={{ node: node.node_id, service: name }}>
                   Logs
                 </Link>
-                {!isSilent && (
-                  <NodeServiceButtons nodeId={node.node_id} service={name} isRunning={metrics?.wanted !== 0} />
-                )}
+                <NodeServiceButtons service={name} instance={instance} />
               </span>
             ),
           },

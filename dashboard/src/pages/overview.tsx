@@ -31,7 +31,7 @@ export function OverviewPage() {
   const deployments = useDeployments().data ?? []
   if (!view.isLoaded) return <PageLoading />
   const members = view.nodes.filter(({ status }) => status !== 'left')
-  const userServices = services.filter((service) => !service.isBuiltIn || isUnhealthy(service))
+  const userServices = services.filter((service) => service.origin !== 'builtin' || isUnhealthy(service))
   const isBusy = deployments.some(({ rollout }) => rollout?.state === 'running')
   const timeline =
     troubles.length + recovered.length + pending.length > 0 || isBusy ? (
@@ -78,7 +78,7 @@ function HealthyHeader({ services, nodes }: { services: readonly ShownService[];
     .at(-1)
   const since = alerts ? (resolved ?? watchedSince) : undefined
   const quietMs = since === undefined ? 0 : now - toUnixMs(since)
-  const userServices = services.filter(({ isBuiltIn }) => !isBuiltIn).length
+  const userServices = services.filter(({ origin }) => origin !== 'builtin').length
   return (
     <PageHeader
       title="All systems operational"

@@ -86,7 +86,9 @@ function ServicesAndNodes() {
   const services = useServices()
   const deployments = useDeployments()
 
-  const outside = services.filter(({ isBuiltIn, status }) => !isBuiltIn && status?.deployment.project === undefined)
+  const outside = services.filter(
+    ({ origin, status }) => origin !== 'builtin' && status?.deployment.project === undefined,
+  )
   const isShown = deployments.isFetched && outside.length > 0
   // Only the deployments tell which services belong to a project.
   const title = deployments.data ? 'Services outside projects' : 'Services'

@@ -22,12 +22,13 @@ import { ProjectLink } from '../components/projects/project-link.tsx'
 import { Section } from '../components/section.tsx'
 import { MoveButton, moveText } from '../components/services/move-button.tsx'
 import { ScaleButton } from '../components/services/scale-button.tsx'
-import { RestartButton, StartButton, StopButton } from '../components/services/service-control.tsx'
+import { InstancesButton, RestartButton, StartButton, StopButton } from '../components/services/service-control.tsx'
 import { ServiceGraphs } from '../components/services/service-graphs.tsx'
 import { ServiceSettings } from '../components/services/service-settings.tsx'
 import { ShortLog } from '../components/logs/short-log.tsx'
 import { For } from '../components/time.tsx'
 import { ProblemHeader } from '../components/alerts/problem-header.tsx'
+import { reasonSentence } from '../components/alerts/reason.ts'
 import { VersionHistory } from '../components/deploy/version-history.tsx'
 import { escapeInvisible } from '../components/visible-text.ts'
 import { WhyButton } from '../components/alerts/why.tsx'
@@ -77,7 +78,7 @@ export function ServicePage() {
   const isShownInHeader = shown?.trouble?.cause === 'deploy'
   return (
     <>
-      <Head name={name} shown={shown} status={status} isLocal={deployment.data === null} />
+      <Head name={name} shown={shown} status={status} />
       <nav className="tabs" aria-label="Service tabs">
         {TABS.filter(({ value }) => value === undefined || hasTab[value]).map(({ value, text }) => (
           <Link
@@ -149,13 +150,10 @@ function Head({
   name,
   shown,
   status,
-  isLocal,
 }: {
   name: string
   shown: ShownService | undefined
   status: ApiDeploymentStatus | undefined
-  /** Whether it is known to have no deployment. */
-  isLocal: boolean
 }) {
   const { trouble } = shown ?? {}
   const deployment = status?.deployment
@@ -170,13 +168,26 @@ function Head({
       {!isStopped && <StopButton service={name} />}
     </>
   )
+  // A service in a services directory is controlled node by node.
+  const local = { service: name, instances: shown?.origin === 'folder' ? shown.instances : [] }
+  const localButtons = (
+    <>
+      <InstancesButton {...local} action="start" appearance="main" />
+      <InstancesButton {...local} action="restart" />
+    </>
+  )
+  const localStop = <InstancesButton {...local} action="stop" appearance="harm" />
   const why = useWhy({ service: name })
   if (trouble && !isStopped) {
+    // The problem may be that of a node or another service, and the page must still say which service it shows.
+    const headline = trouble.headline.includes(name) ? trouble.headline : `${name}: ${trouble.headline}`
     return (
       <ProblemHeader
-        trouble={trouble}
+        trouble={{ ...trouble, headline }}
         status={status}
         crumb={SERVICES}
+        actions={localButtons}
+        dangerousActions={localStop}
         more={
           more && (
             <>
@@ -202,12 +213,12 @@ function Head({
           (shown?.word ?? 'not running')
         )
       }
-      {...(status
-        ? leadOf(status)
-        : isLocal && { lead: 'This service runs as part of its nodes and was not installed with p2p deploy.' })}
+      {...leadOf(shown, status)}
+      apart={localStop}
       actions={
         <>
           {status && (isStopped ? <StartButton service={name} appearance="main" /> : <RestartButton status={status} />)}
+          {localButtons}
           {deployButton}
           <WhyButton why={why} />
           {status && (
@@ -222,8 +233,16 @@ function Head({
   )
 }
 
-function leadOf(status: ApiDeploymentStatus): { lead?: string } {
-  const lead = moveText(status) ?? escapeInvisible(status.problems.join(' '))
+const ORIGINS = {
+  builtin: 'This service is part of P2P Core, and starts and stops with its nodes.',
+  folder: 'This service runs from the services directory of its nodes.',
+  deployed: '',
+}
+
+function leadOf(shown: ShownService | undefined, status: ApiDeploymentStatus | undefined): { lead?: string } {
+  const { problems = [], origin = 'deployed' } = shown ?? {}
+  const lead =
+    (status && moveText(status)) ?? (escapeInvisible(problems.map(reasonSentence).join(' ')) || ORIGINS[origin])
   return lead === '' ? {} : { lead }
 }
 
@@ -244,8 +263,8 @@ function Now({
       {status && <JobRuns status={status} />}
       {status && <DatabaseFacts status={status} />}
       {status && <BucketFacts status={status} />}
+      {shown && <Instances shown={shown} />}
       <ShortLog of={{ service: name }} />
-      <Instances service={name} status={status} />
       <DataSafetySummary of={({ services }) => services.includes(name)} />
       {status && (
         <div className="split">

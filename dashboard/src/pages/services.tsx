@@ -32,15 +32,19 @@ interface ServiceFilter {
 
 /** Service filters. The first is the default and is omitted from the URL. */
 const CHOICES: readonly ServiceFilter[] = [
-  { value: '', text: 'All', has: ({ isBuiltIn }) => !isBuiltIn },
+  { value: '', text: 'All', has: ({ origin }) => origin !== 'builtin' },
   { value: 'broken', text: 'Unhealthy', has: isUnhealthy },
   {
     value: 'new',
     text: 'Deployed today',
     has: ({ status }, nowMs) => nowMs - (status?.deployment.at_ms ?? 0) < DAY_MS,
   },
-  { value: 'stopped', text: 'Stopped', has: ({ status, wanted }) => status?.deployment.is_stopped ?? wanted === 0 },
-  { value: 'own', text: 'Built-in', has: ({ isBuiltIn }) => isBuiltIn },
+  {
+    value: 'stopped',
+    text: 'Stopped',
+    has: ({ state, instances }) => state === 'stopped' || instances.some(({ actions }) => actions.includes('start')),
+  },
+  { value: 'own', text: 'Built-in', has: ({ origin }) => origin === 'builtin' },
 ]
 
 /** Lists all services in the cluster, unhealthy ones first and the others by project. */
@@ -62,7 +66,7 @@ export function ServicesPage() {
   return (
     <>
       <PageHeader
-        title={formatCount(services.filter(({ isBuiltIn }) => !isBuiltIn).length, 'service')}
+        title={formatCount(services.filter(({ origin }) => origin !== 'builtin').length, 'service')}
         {...(all.length > 0 && {
           since: (
             <span className={all.some(({ tone }) => tone === 'bad') ? 'bad' : 'warn'}>{all.length} unhealthy</span>
@@ -181,12 +185,14 @@ const BROKEN: Column<ShownService>[] = [
   {
     title: 'Reason',
     kind: 'wide grow',
-    cell: ({ reason }) => <span title={escapeInvisible(reason)}>{escapeInvisible(reasonSentence(reason))}</span>,
+    cell: ({ trouble, reason = trouble?.detail ?? '' }) => (
+      <span title={escapeInvisible(reason)}>{escapeInvisible(reasonSentence(reason))}</span>
+    ),
   },
   {
     title: '',
     kind: 'num',
-    cell: ({ name, trouble, status }) => (
+    cell: ({ name, trouble, status, state }) => (
       <span className="buttons">
         <Link
           className="link"
@@ -195,7 +201,7 @@ const BROKEN: Column<ShownService>[] = [
         >
           Logs
         </Link>
-        {status && <RestartButton status={status} appearance="link" />}
+        {status && state !== 'lost' && <RestartButton status={status} appearance="link" />}
       </span>
     ),
   },

@@ -175,6 +175,7 @@ export const ACCESS = {
   'DELETE /api/tokens/{id}': ADMINS,
 
   // Deployments control what runs on every machine and which secrets it receives.
+  'GET /api/services': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
   'GET /api/deployments': { ...VIEWERS, check: 'handler', tokens: ['previews'] },
   'GET /api/deployments/{service}': { ...VIEWERS, check: 'service', tokens: ['previews'] },
   'GET /api/deployments/{service}/history': { ...VIEWERS, check: 'service', tokens: ['agent'] },

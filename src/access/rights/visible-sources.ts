@@ -69,7 +69,8 @@ function visibleMetrics(all: ClusterFigures, rights: Rights): ClusterFigures {
     const { hasService } = rights.visible()
     return rights.withoutForeignNames(items.filter((item) => hasService(serviceOf(item))))
   }
-  const services = () => only(all.services(), ({ name }) => name)
+  const services: ClusterFigures['services'] = (query) =>
+    only(all.services({ ...query, names: query?.names ?? rights.visible().limits?.services }), ({ name }) => name)
   const stats = (): DashboardStats => {
     const own = services()
     return {

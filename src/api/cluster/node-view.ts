@@ -69,7 +69,12 @@ export function clusterNode({ record, status, sinceMs }: Member, wallMs: number,
     services: Object.fromEntries(
       record.services.map(({ name, version, health, description, ...service }) => [
         name,
-        { version, status: health, description, methods: currentMethodsOf(service) },
+        {
+          version,
+          status: service.isStopped ? ('stopped' as const) : health,
+          description,
+          methods: currentMethodsOf(service),
+        },
       ]),
     ),
     addresses: [...new Set(places.map((place) => place.host))],

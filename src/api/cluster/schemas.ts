@@ -43,7 +43,7 @@ export const CLUSTER_NODE = z
       z.string(),
       z.object({
         version: z.string(),
-        status: z.enum(['starting', 'healthy', 'failing', 'stopping']),
+        status: z.enum(['starting', 'healthy', 'failing', 'stopping', 'stopped']),
         description: z.string(),
         methods: z.array(z.string()),
       }),

@@ -156,7 +156,9 @@ export class DashboardState {
       stats: JSON.stringify(stats),
       members: new Map(members.map((known) => [known.record.nodeId, nodeText(known)])),
       workers: new Map(Object.entries(workers).map(([nodeId, worker]) => [nodeId, JSON.stringify(worker)])),
-      services: new Map(dashboard.services().map((service) => [service.name, JSON.stringify(service)])),
+      services: new Map(
+        dashboard.services({ problems: groups }).map((service) => [service.name, JSON.stringify(service)]),
+      ),
       history,
       newPoints: new Map(
         [...history].map(([nodeId, found]) => [nodeId, laterThan(found, before?.history.get(nodeId)?.at(-1))]),

@@ -2,7 +2,7 @@ import { Registry } from 'prom-client'
 import { EVENT_SEVERITIES } from '../../telemetry/contract/timeline.ts'
 import type { MethodMetrics } from '../../service/index.ts'
 import type { DashboardSource } from '../../telemetry/contract/dashboard-source.ts'
-import type { ServiceStats } from '../../telemetry/contract/dashboard-schemas.ts'
+import type { ClusterService } from '../../telemetry/contract/cluster-service.ts'
 import type { MachineMetrics } from '../../telemetry/contract/machine-metrics.ts'
 import { healthOf } from '../cluster/health.ts'
 import type { RouteNeeds } from '../http-needs.ts'
@@ -100,8 +100,14 @@ const CLUSTER_SERVICES_MAX = MEASURED_SERVICES_MAX
  * metrics of its own services.
  */
 function addClusterServices(registry: Registry, dashboard: DashboardSource): void {
-  const shown = (): ServiceStats[] => dashboard.services().slice(0, CLUSTER_SERVICES_MAX)
-  const add = (name: string, help: string, read: (service: ServiceStats) => number | null): void =>
+  // The gauges of one scrape share the list, which is costly in a large cluster.
+  let listed: ClusterService[] | undefined
+  const all = (): ClusterService[] => {
+    if (!listed) queueMicrotask(() => (listed = undefined))
+    return (listed ??= dashboard.services())
+  }
+  const shown = (): ClusterService[] => all().slice(0, CLUSTER_SERVICES_MAX)
+  const add = (name: string, help: string, read: (service: ClusterService) => number | null): void =>
     gauge(registry, name, help, ['service'], () =>
       shown().flatMap((service): Sample[] => {
         const value = read(service)
@@ -125,7 +131,7 @@ function addClusterServices(registry: Registry, dashboard: DashboardSource): voi
   add('p2p_cluster_service_p50_seconds', 'p50 call duration', (service) => seconds(service.p50_ms))
   add('p2p_cluster_service_p99_seconds', 'p99 call duration', (service) => seconds(service.p99_ms))
   gauge(registry, 'p2p_cluster_services_left_out', 'Services omitted because the series limit was reached', [], () => [
-    [{}, Math.max(0, dashboard.services().length - CLUSTER_SERVICES_MAX)],
+    [{}, Math.max(0, all().length - CLUSTER_SERVICES_MAX)],
   ])
 }
 

@@ -78,3 +78,7 @@ export const RESTORE_DATA_BODY = z.strictObject({
       'Node to leave. Required only if the service is on several nodes and the unused data is on none of them',
   }),
 })
+
+export const CLUSTER_SERVICES_QUERY = z.strictObject({
+  name: z.string().min(1).max(128).optional().register(SCHEMA_DOCS, { description: 'List only this service' }),
+})

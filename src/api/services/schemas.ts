@@ -2,6 +2,7 @@ import { z } from 'zod'
 import { OPERATION } from '../../deploy/contract/operation-schemas.ts'
 import { SERVICE_KINDS } from '../../base/services/service-name.ts'
 import { USER_ROLES } from '../../base/cluster/identity.ts'
+import { CLUSTER_SERVICE } from '../../telemetry/contract/cluster-service.ts'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 
 const SERVICE_INFO = z.object({
@@ -72,6 +73,8 @@ export const SERVICE = z
 
 /** Services by name. */
 export const SERVICES = z.record(z.string(), SERVICE)
+
+export const CLUSTER_SERVICES = z.object({ services: z.array(CLUSTER_SERVICE) })
 
 export const METHOD_DETAILS = z.object({
   name: z.string(),

@@ -1,18 +1,36 @@
 import { z } from 'zod'
-import { GET_SERVICE_QUERY } from './requests.ts'
-import { SERVICE_DETAILS, SERVICES } from './schemas.ts'
+import { CLUSTER_SERVICES_QUERY, GET_SERVICE_QUERY } from './requests.ts'
+import { CLUSTER_SERVICES, SERVICE_DETAILS, SERVICES } from './schemas.ts'
 import { RpcError } from '../../base/errors.ts'
 import type { ServiceState } from '../../runtime/index.ts'
 import type { App } from '../server/fastify-app.ts'
 import type { RouteNeeds } from '../http-needs.ts'
 import { serviceDetails, serviceView } from '../cluster/node-view.ts'
+import { sourcesFor } from '../../access/rights/visible-sources.ts'
+import { coordinatorOnly } from '../../base/cluster/coordinator-only.ts'
 import { routesOf } from '../server/routes.ts'
 
-/** Routes that describe this node's services. Method calls use `POST /rpc`. */
-export function registerServiceRoutes(app: App, { services, serviceHost }: RouteNeeds): void {
+/** Routes that describe the services of this node and of the cluster. Method calls use `POST /rpc`. */
+export function registerServiceRoutes(app: App, needs: RouteNeeds): void {
+  const { services, serviceHost } = needs
   const route = routesOf(app, 'services')
   const states = (): Map<string, ServiceState> =>
     new Map(serviceHost?.states().map((state) => [state.name, state] as const))
+
+  route('GET /api/services', {
+    operationId: 'listClusterServices',
+    summary: 'List the state of every service in the cluster, with its instances',
+    description: 'Includes built-in services, those in services directories, and those whose nodes are dead.',
+    querystring: CLUSTER_SERVICES_QUERY,
+    response: { 200: CLUSTER_SERVICES },
+    handler: async ({ query: { name }, rights }) => {
+      const { dashboard, problems } = sourcesFor(needs, rights)
+      if (!dashboard) throw coordinatorOnly(needs.membership, "know the state of the cluster's services")
+
+      const names = name === undefined ? undefined : [name]
+      return { services: dashboard.services({ names, problems: problems?.list().groups }) }
+    },
+  })
 
   route('GET /services', {
     operationId: 'listServices',

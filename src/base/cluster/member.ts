@@ -8,6 +8,10 @@ export interface ServiceRecord {
   version: string
   description: string
   health: 'starting' | 'healthy' | 'failing' | 'stopping'
+  /** Set once a service that is `stopping` has stopped. It is not a value of `health`, because 3.20 would drop the record. */
+  isStopped?: true
+  /** Set unless the service is built in or in the node's services directory. Absent on 3.20, and in a record that is full. */
+  isDeployed?: true
   /** Set while an update is replacing the instance. Calls wait on the service's node until the new instance is ready. */
   isAwaited?: true
   /** Ports of the healthy instances, by their names in the manifest. */

@@ -1,6 +1,5 @@
 import type { ApiNodeStatus, ApiProject } from '../../api/types.ts'
-import { isBuiltInService } from '../../base/services/service-name.ts'
-import { combinedStatus, SERVICE_STATUSES, summarizeServices } from './all-services.ts'
+import { allServices, combinedStatus, SERVICE_STATUSES } from './all-services.ts'
 import type { Session } from './connect.ts'
 
 /** A project, or a service that belongs to none. */
@@ -45,16 +44,15 @@ export async function readApplications(
 ): Promise<ClusterProblems & { applications: Application[] }> {
   const { url } = session
   // This request comes first, because it moves the session to the leader.
-  const { deployments } = await session.call('GET /api/deployments', { signal })
-  const [leader, { nodes }, { projects }, routed] = await Promise.all([
+  const { projects } = await session.call('GET /api/projects', { signal })
+  const [leader, states, routed] = await Promise.all([
     session.url === url ? node : session.call('GET /api/status', { signal }),
-    session.call('GET /cluster/nodes', { signal }),
-    session.call('GET /api/projects', { signal }),
+    allServices(session, { signal }),
     session.call('GET /api/hosts', { signal }),
   ])
-  const summaries = summarizeServices(nodes, deployments).filter(({ service }) => !isBuiltInService(service))
+  const summaries = states.filter(({ origin }) => origin !== 'builtin')
   const describe = (name: string, services: string[], project?: ApiProject): Application => {
-    const own = summaries.filter(({ service }) => services.includes(service))
+    const own = summaries.filter((state) => services.includes(state.name))
     const running = own.filter(({ status }) => status !== 'job' && status !== 'stopped')
     const hosts = routed.hosts.flatMap(({ host, service = '' }) => (services.includes(service) ? host : []))
     const related = [...(leader.attention ?? []), ...(leader.notices ?? [])].filter(
@@ -80,7 +78,7 @@ export async function readApplications(
   const members = new Set(projects.flatMap(({ services }) => services))
   const applications = [
     ...projects.map((project) => describe(project.name, project.services, project)),
-    ...summaries.flatMap(({ service }) => (members.has(service) ? [] : describe(service, [service]))),
+    ...summaries.flatMap(({ name }) => (members.has(name) ? [] : describe(name, [name]))),
   ].toSorted((one, other) => rankOf(one.status) - rankOf(other.status) || one.name.localeCompare(other.name))
   const ofLeader = Object.fromEntries(LEADER_FIELDS.map((field) => [field, leader[field]])) as ClusterProblems
   return { ...ofLeader, applications }

@@ -99,6 +99,7 @@ function clusterMetrics({ gossip, control }: BuiltNode, projects: KnownProjects)
     drained: () => new Set(deployments()?.drains().keys()),
     // A job that is idle between runs must not be reported as missing instances.
     wanted: () => deployments()?.wanted() ?? new Map(),
+    deployed: (names) => deployments()?.list(names) ?? [],
     reservedMbOf: (service) => deployments()?.list([service])[0]?.deployment.reserve.memoryMb,
     waiting: () => control.authority?.enrolment.pending() ?? [],
     serverCertificates: () => control.authority?.ca.serverCertificates() ?? [],

@@ -63,12 +63,15 @@ export function recordOf(pool: PoolSnapshot): ServiceRecord {
   const ports = Object.entries(pool.spec.manifest.ports ?? {})
     .slice(0, SERVICE_PORTS_MAX)
     .map(([port, fixed]) => [port, healthy.map(({ run }) => run?.ports[port] ?? fixed).filter(Boolean)] as const)
+  // Services that depend on a set-up container may start once it has finished.
+  const isComplete = status === 'stopped' && completeCount(pool) > 0
   return {
     name,
     version,
     description: description.slice(0, RECORD_DESCRIPTION_LENGTH_MAX),
-    // Services that depend on a set-up container may start once it has finished.
-    health: health ?? (status === 'stopped' && completeCount(pool) > 0 ? 'healthy' : RECORD_HEALTH[status]),
+    health: health ?? (isComplete ? 'healthy' : RECORD_HEALTH[status]),
+    ...(status === 'stopped' && !isComplete && { isStopped: true as const }),
+    ...(pool.origin === 'deployed' && { isDeployed: true as const }),
     ...(pool.calls.isAwaited && { isAwaited: true as const }),
     ...(ports.length > 0 && { ports: Object.fromEntries(ports) }),
     methods: methods.filter(({ isPublic }) => isPublic).map((method) => method.name),

@@ -121,21 +121,6 @@ export const DASHBOARD_METRICS = z
   .register(SCHEMA_DOCS, { id: 'DashboardMetrics' })
 export type DashboardMetrics = z.infer<typeof DASHBOARD_METRICS>
 
-/** A service's statistics across all live nodes. */
-const SERVICE_STATS = z.object({
-  name: z.string(),
-  wanted: z.int(),
-  running: z.int(),
-  healthy: z.int(),
-  versions: z.array(z.string()),
-  calls_per_s: z.number(),
-  error_ratio: z.number(),
-  p50_ms: z.number().nullable(),
-  p99_ms: z.number().nullable(),
-  nodes: z.array(z.string()),
-})
-export type ServiceStats = z.infer<typeof SERVICE_STATS>
-
 /** A host's request statistics across all gateways. */
 export const HOST_STATS = z.object({
   host: z.string(),

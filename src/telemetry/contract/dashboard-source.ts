@@ -4,17 +4,24 @@ import type {
   DashboardMetrics,
   DashboardStats,
   HostStats,
-  ServiceStats,
   ServicePoint,
   ServiceUsagePoint,
 } from './dashboard-schemas.ts'
-import type { Finding } from './problem.ts'
+import type { ClusterService } from './cluster-service.ts'
+import type { Finding, ProblemGroup } from './problem.ts'
 import type { HistoryPoint, HistoryRange, MachineMetrics } from './machine-metrics.ts'
 
 /** Latest report of one machine. */
 export interface MachineReading {
   nodeId: NodeId
   metrics: MachineMetrics
+}
+
+export interface ServicesQuery {
+  /** Limits the result to these services. */
+  names?: readonly string[] | undefined
+  /** The problems that the caller may see. Without them, the summaries describe only the instances. */
+  problems?: readonly ProblemGroup[] | undefined
 }
 
 /** In-memory view of the reports from the cluster's machines and services. */
@@ -27,7 +34,8 @@ export interface DashboardSource {
   history(nodeId: NodeId, range: HistoryRange, points: number): Promise<HistoryPoint[] | undefined>
   /** Returns at most `points` of the newest points after `afterMs` (Unix time), oldest first. */
   recent(nodeId: NodeId, afterMs: number, points: number): HistoryPoint[]
-  services(): ServiceStats[]
+  /** Returns the state of each service, sorted by name. */
+  services(query?: ServicesQuery): ClusterService[]
   /** Works like {@link history}, but returns a service's calls across all nodes. Returns undefined if no node has reported the service. */
   serviceHistory(service: string, range: HistoryRange, points: number): Promise<ServicePoint[] | undefined>
   /** Returns a service's resource usage across all nodes; empty if the service has no processes. */

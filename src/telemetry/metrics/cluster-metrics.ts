@@ -1,9 +1,14 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import type { Membership } from '../../base/cluster/member.ts'
+import type { Member, Membership } from '../../base/cluster/member.ts'
 import { isoTime } from '../../base/time.ts'
 import type { RouteSlot } from '../../gateway/contract/route-traffic.ts'
 import type { CpuUse } from '../problems/slow-causes.ts'
-import type { DashboardSource, MachineReading } from '../contract/dashboard-source.ts'
+import { ownValue } from '../../base/json/own-value.ts'
+import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
+import type { ClusterService } from '../contract/cluster-service.ts'
+import type { DashboardSource, MachineReading, ServicesQuery } from '../contract/dashboard-source.ts'
+import type { ServiceOnNode } from '../contract/service-instances.ts'
+import { serviceStates } from '../contract/service-states.ts'
 import type {
   CallEdge,
   DashboardMetrics,
@@ -11,7 +16,6 @@ import type {
   HostStats,
   MetricsReport,
   NodeService,
-  ServiceStats,
   ServicePoint,
   ServiceUsagePoint,
 } from '../contract/dashboard-schemas.ts'
@@ -36,6 +40,8 @@ export interface ClusterMetricsNeeds extends ReportedProblemsNeeds {
   /** The configured gateways and hosts. */
   gatewayAdmin?: RoutingView | undefined
   projects?: KnownProjects
+  /** Returns the status of every deployed service, or of those that are named. */
+  deployed?: (names?: readonly string[]) => readonly DeploymentStatus[]
 }
 
 /** Each time this many reports have arrived, the nodes that are no longer members are evicted. */
@@ -164,7 +170,7 @@ export class ClusterMetrics implements DashboardSource {
 
   stats(): DashboardStats {
     const { clock, membership } = this.#needs
-    const services = this.services()
+    const services = [...this.#serviceSums().values()]
     const active = this.#nodes
       .present()
       .filter((known) => membership.get(known.nodeId)?.record.role === 'worker' && this.#nodes.isFresh(known))
@@ -224,18 +230,26 @@ export class ClusterMetrics implements DashboardSource {
     return this.usageHistories.get(service)?.points(range, this.#needs.clock.wallMs(), points) ?? []
   }
 
-  services(): ServiceStats[] {
-    const desired = this.#needs.wanted?.()
-    return [...this.#serviceSums()]
-      .map(([name, { versions, nodes, failing: _failing, usage: _usage, starting: _starting, calls, ...counts }]) => ({
-        name,
-        ...counts,
-        wanted: desired?.get(name) ?? counts.wanted,
-        versions: [...versions].sort(),
-        ...callStats(calls),
-        nodes,
-      }))
-      .sort((a, b) => (a.name < b.name ? -1 : 1))
+  services({ names, problems }: ServicesQuery = {}): ClusterService[] {
+    const only = names && new Set(names)
+    const places = this.#needs.membership.members().flatMap((member) => this.#placesOn(member, only))
+    const deployments = this.#needs.deployed?.(names) ?? []
+
+    const sums = this.#serviceSums()
+    return serviceStates({ places, deployments, problems }).map((state) => ({
+      ...state,
+      ...callStats(sums.get(state.name)?.calls ?? emptySums()),
+    }))
+  }
+
+  #placesOn({ record: { nodeId, services }, status }: Member, only: ReadonlySet<string> | undefined): ServiceOnNode[] {
+    const known = this.#nodes.get(nodeId)
+    const records = only ? services.filter(({ name }) => only.has(name)) : services
+    return records.map((record) => {
+      const reported = known && ownValue(known.report.services, record.name)
+      const report = known && reported && { ...reported, ...nextStartOf(known, reported.next_start_in_ms) }
+      return { nodeId, nodeStatus: status, record, report }
+    })
   }
 
   hosts(): HostStats[] {
@@ -309,8 +323,7 @@ export class ClusterMetrics implements DashboardSource {
       const sums = emptySums()
       if (isFresh) addCalls(sums, service, report.seconds)
       const common = { installed: true, description: descriptions.get(name) ?? '' }
-      const next = waitMs === undefined ? {} : { next_start: isoTime(known.receivedWallMs + waitMs) }
-      return [name, { ...facts, ...common, ...next, ...callStats(sums) }]
+      return [name, { ...facts, ...common, ...nextStartOf(known, waitMs), ...callStats(sums) }]
     })
     return Object.fromEntries(reported)
   }
@@ -334,4 +347,8 @@ export class ClusterMetrics implements DashboardSource {
   #now(): string {
     return isoTime(this.#needs.clock.wallMs())
   }
+}
+
+function nextStartOf({ receivedWallMs }: KnownNode, waitMs: number | undefined): Pick<NodeService, 'next_start'> {
+  return waitMs === undefined ? {} : { next_start: isoTime(receivedWallMs + waitMs) }
 }

@@ -21,8 +21,6 @@ export interface ServiceSums {
   healthy: number
   /** Instances that are still starting and have not failed. */
   starting: number
-  versions: Set<string>
-  nodes: NodeId[]
   failing: { nodeId: NodeId; reason: string | undefined; cause?: FailureCause | undefined }[]
   calls: CallSums
   usage: UsageSums
@@ -45,8 +43,6 @@ export function sumServices(
       sums.running += service.running
       sums.healthy += service.healthy
       sums.starting += service.starting ?? 0
-      sums.versions.add(service.version)
-      sums.nodes.push(nodeId)
       const isMissing = service.running + (service.starting ?? 0) < service.wanted
       const isFailing =
         service.status === 'error' ||
@@ -62,5 +58,5 @@ export function sumServices(
 
 function newSums(): ServiceSums {
   const counts = { wanted: 0, running: 0, healthy: 0, starting: 0 }
-  return { ...counts, versions: new Set(), nodes: [], failing: [], calls: emptySums(), usage: emptyUsage() }
+  return { ...counts, failing: [], calls: emptySums(), usage: emptyUsage() }
 }

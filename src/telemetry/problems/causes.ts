@@ -206,3 +206,14 @@ export function remedyOf(problem: Described & Pick<Finding, 'remedy' | 'service'
     .join('. ')
     .replace(/\{\w+\}/g, (key) => names[key] as string)
 }
+
+/** Replaces the usual remedy where that assumes a deployment. A service in a services directory has no history, and is controlled node by node. */
+export function folderRemedy(cause: ProblemCause, service: string, nodeId = 'NODE'): string | undefined {
+  const restart = `p2p restart ${service} --node ${nodeId}`
+  const remedies: Partial<Record<ProblemCause, string>> = {
+    exit: `Read the latest logs: p2p logs ${service}. Once you have fixed its files in the services directory: ${restart}`,
+    hung: `Read what it logged last: p2p logs ${service}. If it still does not respond: ${restart}`,
+    limit: `Look for the cause in the logs: p2p logs ${service}. Once you have raised the limit in its manifest: ${restart}`,
+  }
+  return remedies[cause]
+}

@@ -11,7 +11,7 @@ import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
 import { bucketProblems, repeatsBucketProblem } from './bucket-problems.ts'
-import { remedyOfExit } from './causes.ts'
+import { folderRemedy, remedyOfExit } from './causes.ts'
 import { copyProblems } from './copy-problems.ts'
 import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
 import type { DatabaseWatch } from './database-watch.ts'
@@ -253,7 +253,9 @@ export class ClusterProblems implements ProblemSource {
     })
     this.#ofPreviews = new Set(all.flatMap((finding) => (finding.is_of_preview ? finding.id : [])))
     return this.#tracker.update(
-      all.map((finding) => withMachineEffect(this.#withChangeRemedy(finding), members, deployed)),
+      all.map((finding) =>
+        withMachineEffect(this.#withChangeRemedy(withFolderRemedy(finding, members, deployed)), members, deployed),
+      ),
       nowMs,
     )
   }
@@ -263,6 +265,19 @@ export class ClusterProblems implements ProblemSource {
     if (cause !== 'exit' || service === undefined || remedy !== undefined || remedyOfExit(finding)) return finding
     return { ...finding, remedy: this.#needs.changeRemedy?.(service) }
   }
+}
+
+function withFolderRemedy(
+  finding: Finding,
+  members: readonly Member[],
+  deployed: ReadonlyMap<string, DeployedService>,
+): Finding {
+  const { cause, service, remedy, node_id: nodeId } = finding
+  if (service === undefined || deployed.has(service) || remedy !== undefined || remedyOfExit(finding)) return finding
+
+  const nodeIds = nodesThatRan(service, members)
+  if (nodeIds.length === 0) return finding
+  return { ...finding, remedy: folderRemedy(cause, service, nodeId ?? (nodeIds.length === 1 ? nodeIds[0] : undefined)) }
 }
 
 /** While the replacement of a lost instance starts, its service has no problem that could link the site's outage to the node. */

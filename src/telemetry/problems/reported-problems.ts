@@ -1,5 +1,6 @@
 import type { NodeId } from '../../base/cluster/identity.ts'
-import { isOnline, type Membership } from '../../base/cluster/member.ts'
+import { isOnline, type Member, type Membership } from '../../base/cluster/member.ts'
+import { isBuiltInService } from '../../base/services/service-name.ts'
 import type { Clock } from '../../base/time.ts'
 import type { PendingNode } from '../../pki/contract/enrolment.ts'
 import type { HistoryPoint } from '../contract/machine-metrics.ts'
@@ -112,7 +113,8 @@ export class ReportedProblems {
     const isComplete =
       clock.nowMs() - this.#startedMs >= REPORT_MS_MAX ||
       membership.members().every(({ record, status }) => status !== 'alive' || heard.has(record.nodeId))
-    const absent = isComplete ? [...wanted].filter(([name]) => !reported.has(name)) : []
+    const expected = new Map([...lostFolderServices(membership.members()), ...wanted])
+    const absent = isComplete ? [...expected].filter(([name]) => !reported.has(name)) : []
     return [
       ...[...reported].map(([name, sums]) => ({
         name,
@@ -157,4 +159,12 @@ export class ReportedProblems {
       dockerUpdate: report.docker_update,
     }
   }
+}
+
+/** Counts the instances that the services directories of dead nodes were running, by service. */
+function lostFolderServices(members: readonly Member[]): [name: string, count: number][] {
+  const lost = members
+    .flatMap(({ status, record }) => (status === 'dead' ? record.services : []))
+    .filter(({ name, isDeployed, isStopped }) => !isDeployed && !isStopped && !isBuiltInService(name))
+  return [...Map.groupBy(lost, ({ name }) => name)].map(([name, { length }]) => [name, length])
 }

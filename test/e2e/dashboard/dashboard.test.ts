@@ -399,7 +399,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await eventually(
       async () => {
         own.push({ type: 'update', data: { nodes: [node] } })
-        return services.getByText('unknown').count()
+        return services.getByText('lost').count()
       },
       (count) => count > 0,
     )

@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join, resolve } from 'node:path'
+import { stubStates, type StubCluster } from './dashboard-states.ts'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { systemFiles } from '../../../src/platform/index.ts'
 import { readDashboardFile } from '../../../src/api/dashboard/dashboard-files.ts'
@@ -386,6 +387,7 @@ const WHY_SHOP = {
   kind: 'service',
   name: 'shop',
   state: 'degraded',
+  problems: [],
   summary: 'shop: 4 of 5 instances are healthy. The problem began 2 minutes after this event: ada deployed shop 2.5.0.',
   cause: { what: 'out-of-memory', text: 'On worker-oslo-1: killed: out of memory.', since: ago(240) },
   before: [
@@ -414,6 +416,7 @@ const WHY_PAYMENTS = {
   kind: 'service',
   name: 'payments',
   state: 'down',
+  problems: [],
   summary: 'payments: 0 of 1 instances are healthy, 1 is not healthy (on worker-oslo-1).',
   cause: {
     code: 'exit',
@@ -887,9 +890,6 @@ function answersOf(options: StubOptions): Record<string, unknown> {
         },
       ],
     },
-    '/services': Object.fromEntries(
-      ['system', 'log_collector'].map((name) => [name, { info: { name, metadata: { builtin: true } } }]),
-    ),
     '/api/deployments/shop': SHOP_STATUS,
     '/api/deployments/payments': PAYMENTS_STATUS,
     '/api/deployments/payments/history': { history: PAYMENTS_HISTORY },
@@ -1186,6 +1186,11 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
     title,
     ...more,
   }))
+  const initial = { ...initialOf(options), ...(options.isCalm && calmData()) } as StubCluster
+  /** Works out the services' states as a coordinator does, with the changes that a test pushes. */
+  const statesWith = (changes: Partial<StubCluster> = {}): object[] =>
+    stubStates(initial, changes, (answers['/api/deployments'] as { deployments: object[] }).deployments)
+  answers['/api/services'] = { services: statesWith() }
   let isDown = false
   let uploaded: Buffer | undefined
 
@@ -1321,7 +1326,7 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
       JSON.stringify({
         type: 'initial',
         timestamp: ago(0),
-        data: { ...initialOf(options), ...(options.isCalm && calmData()) },
+        data: { ...initial, services: statesWith() },
         cursor: 'c1',
       }),
     )
@@ -1364,7 +1369,9 @@ export async function startDashboardStub(t: Cleanup, chosen: Partial<StubOptions
       if ('type' in message && message.type === 'alerts') {
         answers['/api/alerts'] = (message as unknown as { data: unknown }).data
       }
-      for (const client of sockets.clients) client.send(JSON.stringify(message))
+      const { type, data } = message as { type?: string; data?: Partial<StubCluster> }
+      const sent = type === 'update' ? { ...message, data: { ...data, services: statesWith(data) } } : message
+      for (const client of sockets.clients) client.send(JSON.stringify(sent))
     },
     fail: () => {
       isDown = true

@@ -221,6 +221,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'hosts',
         'certificates',
         'deployments',
+        'services',
         'previews',
         'projects',
         'projects/{project}',

@@ -596,13 +596,12 @@ suite('p2p services and p2p call', () => {
     return { user, node, calls }
   }
 
-  test('services lists the services of live nodes, and NAME shows the methods', async (t) => {
+  test('services lists the services of all nodes, and NAME shows the methods', async (t) => {
     const { user } = await caller(t)
     const { output } = await user.run('services', '--all')
-    assert.match(output, /^system +healthy +1\/1 +3\.0\.0 +- +coordinator-1 +This machine$/m)
-    assert.doesNotMatch(output, /worker-1/, 'a dead node has no running services')
+    assert.match(output, /^system +degraded +1\/2 +3\.0\.0 +0 +coordinator-1, worker-1 +This machine$/m)
     const one = await user.run('services', 'system')
-    assert.match(one.output, /^Status +running, healthy$/m)
+    assert.match(one.output, /^worker-1 +3\.0\.0 +lost /m)
     assert.match(one.output, /^system\/kill +admin +- +Ends a process$/m)
   })
 
@@ -634,11 +633,11 @@ suite('p2p services and p2p call', () => {
     })
   })
 
-  test('lists a service that ran only on a dead node as unknown', async (t) => {
+  test('lists a service that ran only on a dead node as lost', async (t) => {
     const { user, node } = await caller(t)
     const services = { mail: { version: '1.0.0', status: 'healthy', description: '', methods: [] } }
     node.answers['GET /cluster/nodes'] = { body: { nodes: [{ node_id: 'worker-1', status: 'dead', services }] } }
-    assert.match((await user.run('services')).output, /^mail +unknown /m)
+    assert.match((await user.run('services')).output, /^mail +lost +0\/1 /m)
   })
 
   test('looks up a service on the node that runs it', async (t) => {
@@ -664,7 +663,7 @@ suite('p2p services and p2p call', () => {
     const through = await user.run('call', 'inventory/kill', '--help')
     assert.equal(through.code, 0, through.stderr)
     assert.match(through.output, /inventory\/kill/)
-    assert.match((await user.run('services', 'inventory')).output, /^Status +running, healthy$/m)
+    assert.match((await user.run('services', 'inventory')).output, /^Status +healthy$/m)
     assert.equal(worker.requests.length, 2, 'without an address it is asked through the node')
     node.answers['GET /services/inventroy'] = problem('P2P_SERVICE_NOT_FOUND', 404)
     const wrong = await user.run('services', 'inventroy')
@@ -687,11 +686,11 @@ suite('p2p services and p2p call', () => {
       services: { inventory: { ...inventory, status } },
     })
     const running = ownerOf('worker-3', worker.port, 'healthy')
-    node.answers['GET /cluster/nodes'] = { body: { nodes: [ownerOf('worker-2', 1, 'stopping'), running] } }
+    node.answers['GET /cluster/nodes'] = { body: { nodes: [ownerOf('worker-2', 1, 'stopped'), running] } }
     const { code, stderr } = await user.run('call', 'inventory/kill', '--param', 'pid=5')
     assert.equal(code, 0, stderr)
     assert.equal(worker.requests.length, 1)
-    node.answers['GET /cluster/nodes'] = { body: { nodes: [ownerOf('worker-2', 1, 'stopping')] } }
+    node.answers['GET /cluster/nodes'] = { body: { nodes: [ownerOf('worker-2', 1, 'stopped')] } }
     assert.match((await user.run('services', 'inventory')).output, /^Status +stopped/m, 'it runs nowhere')
   })
 

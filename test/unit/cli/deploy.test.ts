@@ -1012,8 +1012,8 @@ suite('p2p jobs and p2p services', () => {
     const { output, stderr } = await user.run('services')
     assert.match(output, /^cart +stopped +2\/2 +1\.3\.0 +0 +- +-$/m)
     assert.match(output, /^shop +degraded +1\/2 +1\.3\.0 +4 +w1, w2 +Sells$/m)
-    assert.match(output, /^system +degraded +1\/2 +1\.2\.0, 1\.3\.0 +- +w1, w2 +Sells$/m)
-    assert.equal(stderr, 'shop: w2 has no room\n')
+    assert.match(output, /^system +degraded +1\/2 +1\.2\.0, 1\.3\.0 +0 +w1, w2 +Sells$/m)
+    assert.equal(stderr, 'shop: w2 has no room\nsystem: w2: failing\n')
     node.answers['GET /api/deployments'] = problem('P2P_HTTP_COORDINATOR_ONLY', 403)
     assert.match((await user.run('services')).output, /^shop +healthy +2\/2/m, 'a worker returns its own view')
   })
@@ -1087,13 +1087,14 @@ suite('p2p jobs and p2p services', () => {
 
   test('services NAME lists every instance, and works for a service with none', async (t) => {
     const { user, node } = await shop(t)
+    node.answers['GET /api/deployments'] = { body: { deployments: [status('shop')] } }
     node.answers['GET /api/deployments/shop'] = { body: status('shop') }
     node.answers['GET /services/shop'] = problem('P2P_SERVICE_NOT_FOUND', 404)
     node.answers['GET /cluster/nodes'] = { body: { nodes: [] } }
     const { code, output } = await user.run('services', 'shop')
     assert.equal(code, 0)
     assert.match(output, /^Instances +2 healthy, 2 running, 2 desired$/m)
-    assert.match(output, /^shop#1 +w2 +1\.3\.0 +4 +running +healthy +2 +-$/m)
+    assert.match(output, /^shop#1 +w2 +1\.3\.0 +4 +healthy +2 +-$/m)
     node.answers['GET /api/deployments/shpo'] = problem('P2P_DEPLOY_UNKNOWN_SERVICE', 404)
     node.answers['GET /services/shpo'] = problem('P2P_SERVICE_NOT_FOUND', 404)
     assert.equal((await user.run('services', 'shpo')).code, 2)
@@ -1103,12 +1104,13 @@ suite('p2p jobs and p2p services', () => {
     const { user, node } = await shop(t)
     const shown = status('shop')
     shown.instances = shown.instances.map((each, i) => ({ ...each, ports: { web: 43_210 + i, admin: 9_000 } }))
+    node.answers['GET /api/deployments'] = { body: { deployments: [shown] } }
     node.answers['GET /api/deployments/shop'] = { body: shown }
     node.answers['GET /services/shop'] = problem('P2P_SERVICE_NOT_FOUND', 404)
     node.answers['GET /cluster/nodes'] = { body: { nodes: [] } }
     const { output } = await user.run('services', 'shop')
     assert.match(output, /^INSTANCE .* PORTS +STATE/m)
-    assert.match(output, /^shop#1 +w2 .* web 43211, admin 9000 +running/m)
+    assert.match(output, /^shop#1 +w2 .* web 43211, admin 9000 +healthy/m)
   })
 
   test('explains the cause and fix when calling a deployed service that is not running', async (t) => {

@@ -40,11 +40,11 @@ async function cluster(t: TestContext) {
   const deployments = [
     deployed('shop-web', 2, 2),
     deployed('shop-db', 1, 1),
-    deployed('shop-report', 0, 1, { job: {} }),
+    deployed('shop-report', 0, 1, { job: { runs: [] } }),
     deployed('wiki', 1, 3),
     deployed('mail', 0, 1),
     deployed('blog', 1, 1),
-    deployed('old', 0, 0, { deployment: { service: 'old', is_stopped: true } }),
+    deployed('old', 0, 0, { deployment: { service: 'old', is_stopped: true, by: 'person:ada' } }),
   ]
   const hosts = ['shop-web', 'blog'].map((service) => ({ host: `${service}.example`, service }))
   node.answers = {
@@ -75,13 +75,13 @@ test('lists the applications of the whole cluster, worst first, and exits with 0
   const { user } = await cluster(t)
   const { code, output } = await user.run('status')
   assert.equal(code, 0)
-  assert.match(output, /^Applications +1 unknown, 1 failing, 1 degraded, 3 healthy, 1 stopped$/m)
+  assert.match(output, /^Applications +1 lost, 1 failing, 1 degraded, 3 healthy, 1 stopped$/m)
   const rows = output.split('\n\n')[1]?.split('\n') ?? []
   assert.deepEqual(
     rows.map((row) => row.replaceAll(/ +/g, ' ').trim()),
     [
       'APPLICATION STATUS HEALTHY HOSTS',
-      'lost unknown - -',
+      'lost lost 0/1 -',
       'mail failing 0/1 -',
       'wiki degraded 1/3 -',
       'blog healthy 1/1 blog.example',
@@ -125,7 +125,7 @@ test("a standby's status includes the leader's view of the cluster", async (t) =
   const standby = await stubNode(t, authority)
   standby.answers['GET /api/status'] = { body: { ...NODE, node_id: 'c2' } }
   const details = { leader: `127.0.0.1:${node.port}` }
-  standby.answers['GET /api/deployments'] = problem('P2P_HTTP_COORDINATOR_ONLY', 421, { details })
+  standby.answers['GET /api/projects'] = problem('P2P_HTTP_COORDINATOR_ONLY', 421, { details })
   const { applications, ...rest } = await json('--url', standby.url)
   assert.deepEqual(rest, { ...CALM, node_id: 'c2' })
   assert.equal(applications?.length, 7)
@@ -139,7 +139,7 @@ test('says why the applications are unknown, and still shows the node', async (t
     ['P2P_RPC_ACCESS_DENIED', 403],
     ['P2P_CLUSTER_NO_LEADER', 503],
   ] as const) {
-    node.answers['GET /api/deployments'] = problem(code, status)
+    node.answers['GET /api/projects'] = problem(code, status)
     const { applications_unknown: reason, ...rest } = await json()
     assert.deepEqual(rest, NODE, code)
     assert.equal(typeof reason, 'string', code)

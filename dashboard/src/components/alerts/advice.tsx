@@ -8,7 +8,7 @@ import { useProjects } from '../../live/use-projects.ts'
 import { RollBackProjectButton } from '../projects/roll-back-project.tsx'
 import { UndoButton } from '../projects/undo-revision.tsx'
 import { DeployHeadButton } from '../repositories/push.tsx'
-import { StartButton } from '../services/service-control.tsx'
+import { InstancesButton, StartButton } from '../services/service-control.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { KeepDataButton } from '../services/keep-data-button.tsx'
 
@@ -55,7 +55,7 @@ function Command({ verb, name, flags, revision }: AdvisedCommand): ReactNode {
   }
   if (verb === 'data keep')
     return mayOperate ? <KeepDataButton service={name} from={flags['from']} appearance="link" /> : ASK_OPERATOR
-  if (verb === 'start') return mayOperate ? <StartButton service={name} appearance="link" /> : ASK_OPERATOR
+  if (verb === 'start') return mayOperate ? <StartLink service={name} nodeId={flags['node']} /> : ASK_OPERATOR
   if (verb === 'repos deploy') {
     const skipsChecks = 'skip-checks' in flags
     const text = skipsChecks ? 'Deploy anyway…' : 'Deploy again…'
@@ -64,6 +64,15 @@ function Command({ verb, name, flags, revision }: AdvisedCommand): ReactNode {
 
   const owner = projects?.find(({ services }) => services.includes(flags['service'] ?? ''))?.name
   return commandLink({ verb, name, flags }, { isNode, isProject, owner })
+}
+
+/** Starts a deployment, or a service on one node. */
+function StartLink({ service, nodeId }: { service: string; nodeId: string | undefined }): ReactNode {
+  const state = useCluster((view) => view.services.find(({ name }) => name === service))
+  if (nodeId === undefined && state?.origin !== 'folder') return <StartButton service={service} appearance="link" />
+
+  const instances = state?.instances.filter((instance) => instance.node_id === (nodeId ?? instance.node_id)) ?? []
+  return <InstancesButton service={service} action="start" instances={instances} appearance="link" />
 }
 
 /** @param named what the command's name refers to, and the project of its `--service` */

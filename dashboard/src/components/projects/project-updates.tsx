@@ -35,9 +35,9 @@ export function ProjectUpdates() {
     onSuccess: () => queries.invalidateQueries({ queryKey: ['outdated'] }),
   })
 
-  // The machines' own runtimes alone would fill the section with rows that say nothing.
-  const items = data?.items ?? []
-  if (isError || items.every(({ kind, running }) => kind === 'runtime' && running === undefined)) return null
+  // A runtime that belongs to the machine has no version here, so its row would say nothing.
+  const items = data?.items.filter(({ kind, running }) => kind !== 'runtime' || running !== undefined) ?? []
+  if (isError || items.length === 0) return null
 
   const button = (
     <button type="button" className="link-button" disabled={check.isPending} onClick={() => check.mutate()}>
@@ -74,7 +74,7 @@ function Description({ item: { name, kind, service, running, newest, reason } }:
     <>
       <span className="name">{escapeInvisible(name)}</span>{' '}
       <span className="muted">
-        {kind} of {service}
+        {kind === 'runtime' ? 'of' : `${kind} of`} {service}
       </span>
       {running !== undefined && (
         <div className="small">{escapeInvisible(newest ? `${running} → ${newest}` : running)}</div>

@@ -1,7 +1,8 @@
 import { useQueryClient } from '@tanstack/react-query'
-import type { ApiDeploymentStatus } from '../../../../src/api/types.ts'
+import type { ApiDeploymentStatus, ClusterInstance } from '../../../../src/api/types.ts'
 import { call } from '../../api/http.ts'
 import { ConfirmButton, type ButtonStyle } from '../confirm-button.tsx'
+import { formatCount } from '../format.ts'
 import { ServiceChangeNote } from '../projects/project-note.tsx'
 import { useMayOperate } from '../../live/use-rights.ts'
 
@@ -105,38 +106,48 @@ export function StopButton({ service }: ServiceButton) {
   )
 }
 
-/** Starts, stops or restarts a service on one node. */
-export function NodeServiceButtons(props: { nodeId: string; service: string; isRunning: boolean }) {
-  const { nodeId, service, isRunning } = props
-  if (!useMayOperate({ service })) return null
-  const control = (action: 'start' | 'stop' | 'restart') => () =>
-    call('POST /api/dashboard/control-service', { body: { worker_id: nodeId, service_name: service, action } })
-  if (!isRunning) {
-    return (
-      <ConfirmButton text="Start" title={`Start ${service} on ${nodeId}`} appearance="link" perform={control('start')}>
-        This starts the stopped service on this node.
-      </ConfirmButton>
-    )
+type Action = ClusterInstance['actions'][number]
+
+const NODE_ACTIONS = {
+  start: { verb: 'Start', effect: 'The service starts, and takes calls once it is healthy.' },
+  restart: { verb: 'Restart', effect: 'During a restart, calls wait or go to another node.' },
+  stop: { verb: 'Stop', effect: 'The service stays stopped there until you start it, even if the node restarts.' },
+} as const
+
+/** Performs an action on the node of each instance that allows it, one node after another. Renders nothing if none does. */
+export function InstancesButton(props: ServiceButton & { action: Action; instances: readonly ClusterInstance[] }) {
+  const { service, action, instances, appearance = 'plain' } = props
+  const allowed = instances.filter(({ actions }) => actions.includes(action))
+  const nodeIds = [...new Set(allowed.map(({ node_id: nodeId }) => nodeId))]
+  if (!useMayOperate({ service }) || nodeIds.length === 0) return null
+
+  const perform = async (): Promise<void> => {
+    for (const nodeId of nodeIds)
+      await call('POST /api/dashboard/control-service', { body: { worker_id: nodeId, service_name: service, action } })
   }
+  const { verb, effect } = NODE_ACTIONS[action]
   return (
-    <>
-      <ConfirmButton
-        text="Restart"
-        title={`Restart ${service} on ${nodeId}`}
-        appearance="link"
-        perform={control('restart')}
-      >
-        During the restart, calls to this instance wait or go to another node.
-      </ConfirmButton>
-      <ConfirmButton
-        text="Stop…"
-        title={`Stop ${service} on ${nodeId}`}
-        appearance="quiet"
-        isDangerous
-        perform={control('stop')}
-      >
-        The service stays stopped on this node until you start it, even if the node restarts.
-      </ConfirmButton>
-    </>
+    <ConfirmButton
+      text={action === 'stop' ? `${verb}…` : verb}
+      title={`${verb} ${service} on ${nodeIds.length > 3 ? formatCount(nodeIds.length, 'node') : nodeIds.join(', ')}`}
+      appearance={appearance}
+      isDangerous={action === 'stop'}
+      perform={perform}
+    >
+      {effect}
+    </ConfirmButton>
   )
+}
+
+/** Offers what the coordinator says can be done with a service on one node. */
+export function NodeServiceButtons({ service, instance }: { service: string; instance: ClusterInstance }) {
+  return instance.actions.map((action) => (
+    <InstancesButton
+      key={action}
+      service={service}
+      action={action}
+      instances={[instance]}
+      appearance={action === 'stop' ? 'quiet' : 'link'}
+    />
+  ))
 }

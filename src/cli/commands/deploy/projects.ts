@@ -27,7 +27,7 @@ async function projects(cli: CliContext, flags: FlagsOf<typeof withReport>): Pro
   const [response, services] = await Promise.all([session.call('GET /api/projects'), allServices(session)])
   const statusOf = (project: ApiProject): string =>
     combinedStatus(
-      services.filter(({ service }) => project.services.includes(service)).map(({ status }) => status),
+      services.filter(({ name }) => project.services.includes(name)).map(({ status }) => status),
       project,
     )
   await showRows(

@@ -1,12 +1,11 @@
 import type { Command } from '@commander-js/extra-typings'
-import type { ApiDeploymentStatus, ApiServiceInstance } from '../../../api/types.ts'
+import type { ApiDeploymentStatus, ClusterInstance, ClusterServiceState } from '../../../api/types.ts'
 import { codeOf } from '../../../base/errors.ts'
 import { UNVERSIONED } from '../../../bundles/contract/artifact.ts'
 import { versionText } from '../../../deploy/contract/deployment.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
 import { finishingText } from '../../../base/services/running-work.ts'
-import { isBuiltInService } from '../../../base/services/service-name.ts'
 import { actorName } from '../../../base/text/actor-name.ts'
 import { relativeTime, spanText } from '../../../base/text/relative-time.ts'
 import { facts, show, showRows, table } from '../../../client/terminal/show.ts'
@@ -35,11 +34,10 @@ async function services(cli: CliContext, name: string | undefined, flags: Flags)
 const NODES_SHOWN_MAX = 2
 
 async function listServices(cli: CliContext, flags: Flags): Promise<void> {
-  const all = await allServices(await connect(cli, flags))
+  const states = await allServices(await connect(cli, flags))
+  const all = states.map(({ name, ...state }) => ({ service: name, ...state }))
   const found =
-    flags.all || flags.output !== 'table'
-      ? all
-      : all.filter((row) => !isBuiltInService(row.service) || row.status !== 'healthy')
+    flags.all || flags.output !== 'table' ? all : all.filter((row) => row.origin !== 'builtin' || row.needs_attention)
   await showRows(
     cli,
     flags.output,
@@ -52,7 +50,7 @@ async function listServices(cli: CliContext, flags: Flags): Promise<void> {
         value: (row) => (row.status === 'job' ? undefined : `${row.healthy}/${row.wanted}`),
         align: 'right',
       },
-      { title: 'VERSION', value: (row) => row.versions.map(versionText).join(', ') },
+      { title: 'VERSION', value: (row) => row.versions.map(versionText).join(', ') || undefined },
       { title: 'RESTARTS', value: (row) => row.restarts, align: 'right', isOptional: true },
       {
         title: 'NODES',
@@ -82,21 +80,24 @@ async function listServices(cli: CliContext, flags: Flags): Promise<void> {
   }
 }
 
-/** Shows a service. The deployment is fetched from the coordinator; the status and methods are fetched from a node that runs the service. */
+/** Shows a service. Its state and deployment come from the coordinator, and its methods from a node that runs it. */
 async function showService(cli: CliContext, name: string, flags: Flags): Promise<void> {
   const session = await connect(cli, flags)
+  const [state] = await allServices(session, { name })
   const deployment = await findDeployment(session, name)
   let service: DescribedService | undefined
   try {
     service = await findService(session, name)
   } catch (error) {
-    // A deployed service may currently have no instances.
-    if (!deployment || codeOf(error) !== 'P2P_CLI_USAGE') throw error
+    // The service may currently run nowhere.
+    if (!(state ?? deployment) || codeOf(error) !== 'P2P_CLI_USAGE') throw error
   }
-  await show(cli, flags.output, { ...service, ...(deployment && { deployment }) }, () =>
+  await show(cli, flags.output, { ...service, ...(deployment && { deployment }), ...(state && { state }) }, () =>
     [
-      service && serviceFacts(cli, service),
-      deployment ? deployed(cli, deployment) : ownInstances(cli, service?.runtime?.instances ?? []),
+      state && serviceFacts(cli, state, service),
+      deployment && deploymentFacts(cli, deployment),
+      state && instanceFacts(cli, state),
+      state && instanceTable(cli, state.instances),
       service && methods(cli, name, service),
     ]
       .filter((part) => part !== undefined && part !== '')
@@ -104,21 +105,21 @@ async function showService(cli: CliContext, name: string, flags: Flags): Promise
   )
 }
 
-function serviceFacts(cli: CliContext, { info, status, health, runtime }: DescribedService): string {
-  const { metadata, version, description } = info
-  const started = metadata.started_at
+function serviceFacts(cli: CliContext, state: ClusterServiceState, described: DescribedService | undefined): string {
+  const { name, versions, status, origin, description } = state
+  const { runtime, info } = described ?? {}
+  const started = info?.metadata.started_at
   return facts(cli, [
-    ['Service', plain(info.name)],
-    ['Version', plain(versionText(version))],
-    ['Status', `${status}${health === null ? '' : `, ${health}`}`],
-    ['Failure', metadata.failure === null ? undefined : plain(metadata.failure)],
-    ['Runs as', runtime && `${runtime.kind}, ${ORIGINS[runtime.origin] ?? runtime.origin}`],
-    ['Started', started === null ? undefined : relativeTime(Date.parse(started), cli.wallMs())],
+    ['Service', plain(name)],
+    ['Version', plain(versions.map(versionText).join(', ')) || undefined],
+    ['Status', status],
+    ['Runs as', `${runtime ? `${runtime.kind}, ` : ''}${ORIGINS[origin]}`],
+    ['Started', started ? relativeTime(Date.parse(started), cli.wallMs()) : undefined],
     ['Description', plain(description) || undefined],
   ])
 }
 
-const ORIGINS: Readonly<Record<string, string>> = {
+const ORIGINS: Readonly<Record<ClusterServiceState['origin'], string>> = {
   builtin: 'built in',
   folder: "from the node's services directory",
   deployed: 'deployed',
@@ -135,74 +136,53 @@ function moveFacts({ move, last_move: last }: ApiDeploymentStatus): (readonly [s
   return rows.map(([title, text]) => [title, plain(text)])
 }
 
-function deployed(cli: CliContext, status: ApiDeploymentStatus): string {
-  const { deployment, healthy, running, wanted, instances, finishing = [], problems, data } = status
+function deploymentFacts(cli: CliContext, status: ApiDeploymentStatus): string {
+  const { deployment, data } = status
   const { version } = deployment
-  const head = facts(cli, [
+  return facts(cli, [
     ['Deployed', `${version === UNVERSIONED ? '' : `${plain(version)}, `}generation ${deployment.generation}`],
     ['By', `${plain(actorName(deployment.by))}, ${relativeTime(deployment.at_ms, cli.wallMs())}`],
     ['Reason', deployment.reason === '' ? undefined : plain(deployment.reason)],
-    [
-      'Instances',
-      `${healthy} healthy, ${running} running, ${wanted} desired${deployment.is_stopped ? '; stopped' : ''}`,
-    ],
-    ...finishing.map((instance) => ['Note', plain(finishingText(instance, instance.node_id))] as const),
     ['Data', data && `on ${data.node_ids.map(plain).join(', ')}`],
     ...moveFacts(status),
     ...Object.entries(deployment.uses ?? {}).map(([name, target]) => ['Uses', plain(`${name}=${target}`)] as const),
+  ])
+}
+
+function instanceFacts(cli: CliContext, state: ClusterServiceState): string {
+  const { healthy, running, wanted, status, finishing = [], problems } = state
+  return facts(cli, [
+    [
+      'Instances',
+      `${healthy} healthy, ${running} running, ${wanted} desired${status === 'stopped' ? '; stopped' : ''}`,
+    ],
+    ...finishing.map((instance) => ['Note', plain(finishingText(instance, instance.node_id))] as const),
     ...problems.map((problem) => ['Problem', plain(problem)] as const),
   ])
-  if (instances.length === 0) return head
-  return `${head}\n${table<ApiDeploymentStatus['instances'][number]>(cli, instances, [
-    { title: 'INSTANCE', value: (instance) => instance.id, ...NAME },
-    { title: 'NODE', value: (instance) => instance.node_id, ...NAME },
-    { title: 'VERSION', value: (instance) => versionText(instance.version) },
-    { title: 'GENERATION', value: (instance) => instance.generation, align: 'right', isOptional: true },
-    ...stateColumns(instances),
-  ])}`
 }
 
-function ownInstances(cli: CliContext, instances: readonly ApiServiceInstance[]): string {
+function instanceTable(cli: CliContext, instances: readonly ClusterInstance[]): string {
   if (instances.length === 0) return ''
-  return table<ApiServiceInstance>(cli, instances, [
-    { title: 'INSTANCE', value: (instance) => instance.id, ...NAME },
-    { title: 'PID', value: (instance) => instance.pid, align: 'right' },
-    ...stateColumns(instances),
+
+  const ifAny = (column: Column<ClusterInstance>): Column<ClusterInstance>[] =>
+    instances.some((instance) => column.value(instance) !== undefined) ? [column] : []
+  return table<ClusterInstance>(cli, instances, [
+    ...ifAny({ title: 'INSTANCE', value: (instance) => (instance.is_standby ? 'standby' : instance.id), ...NAME }),
+    { title: 'NODE', value: (instance) => instance.node_id, ...NAME },
+    { title: 'VERSION', value: (instance) => versionText(instance.version) || undefined },
+    ...ifAny({ title: 'GENERATION', value: (instance) => instance.generation, align: 'right', isOptional: true }),
+    ...ifAny({ title: 'PORTS', value: portsText }),
+    { title: 'STATE', value: (instance) => instance.state, style: (instance) => STATUS_STYLES[instance.state] },
+    { title: 'RESTARTS', value: (instance) => instance.restarts, align: 'right', isOptional: true },
+    { title: 'REASON', value: (instance) => instance.reason, widthMin: TEXT_WIDTH_MIN },
   ])
-}
-
-type InstanceState = Pick<
-  ApiDeploymentStatus['instances'][number],
-  'state' | 'health' | 'restarts' | 'reason' | 'ports'
->
-
-/** Returns the instance state columns, plus a ports column if any instance has ports. */
-function stateColumns(instances: readonly InstanceState[]): Column<InstanceState>[] {
-  const hasPorts = instances.some(({ ports }) => ports)
-  return hasPorts ? [{ title: 'PORTS', value: portsText }, ...STATE_COLUMNS] : STATE_COLUMNS
 }
 
 /** Formats ports as `web 43217`. */
-function portsText({ ports = {} }: InstanceState): string | undefined {
+function portsText({ ports = {} }: ClusterInstance): string | undefined {
   const texts = Object.entries(ports).map(([name, port]) => `${plain(name)} ${port}`)
   return texts.length === 0 ? undefined : texts.join(', ')
 }
-
-const STATE_COLUMNS: Column<InstanceState>[] = [
-  { title: 'STATE', value: (instance: InstanceState) => instance.state },
-  {
-    title: 'HEALTH',
-    value: (instance: InstanceState) => instance.health,
-    style: (instance: InstanceState) => STATUS_STYLES[instance.health],
-  },
-  {
-    title: 'RESTARTS',
-    value: (instance: InstanceState) => instance.restarts,
-    align: 'right',
-    isOptional: true,
-  },
-  { title: 'REASON', value: (instance: InstanceState) => instance.reason, widthMin: TEXT_WIDTH_MIN },
-]
 
 function methods(cli: CliContext, name: string, { method_details: found }: DescribedService): string {
   if (found.length === 0) return ''

@@ -63,9 +63,9 @@ async function serviceAnswer(
   { mayProbe = false }: WhyOptions,
 ): Promise<WhyAnswer | undefined> {
   const { clock, membership, metrics, deployments, timeline, logs } = needs
-  const figures = metrics.services().find((service) => service.name === name)
+  const [state] = metrics.services({ names: [name] })
   const deployed = deployments.list().find(({ deployment }) => deployment.service === name)
-  const operation = deployed || figures ? undefined : pendingDeploy(needs.operations, name)
+  const operation = state ? undefined : pendingDeploy(needs.operations, name)
   if (operation !== undefined) {
     const text = 'Its first deploy is in progress'
     const cause = { code: 'deploy', text, remedy: `Follow the deploy: p2p operations ${operation} --follow` } as const
@@ -73,15 +73,14 @@ async function serviceAnswer(
     return answerOf('service', context, { state: 'stopped', sentences: [`${name} has not started yet`], cause })
   }
   const ownEvents = await eventsOf(timeline, clock.wallMs(), { service: name })
-  const reports = reportsOf(metrics, name)
-  if (!figures && !deployed && ownEvents.length === 0 && reports.length === 0) return undefined
-  const mentioned = ownEvents.flatMap(({ nodeId }) => (nodeId === undefined ? [] : [nodeId]))
+  if (!state && ownEvents.length === 0) return undefined
+  const { wanted = 0, running = 0, healthy = 0, instances = [], origin } = state ?? {}
+  // Only the first nodes are looked at, so those that may explain a problem come first.
+  const unwell = instances.filter((instance) => instance.state !== 'healthy')
   const nodeIds = [
     ...new Set([
-      ...(figures?.nodes ?? []),
-      ...reports.map(({ nodeId }) => nodeId),
-      ...(deployed?.instances.map(({ nodeId }) => nodeId) ?? []),
-      ...mentioned,
+      ...[...unwell, ...instances].map(({ node_id: nodeId }) => nodeId),
+      ...ownEvents.flatMap(({ nodeId }) => nodeId ?? []),
     ]),
   ]
   const nodes = nodeIds.slice(0, NODES_MAX).flatMap((nodeId) => {
@@ -103,10 +102,11 @@ async function serviceAnswer(
   const facts: ServiceWhyFacts = {
     nowMs: clock.wallMs(),
     name,
-    // The statistics exclude dead nodes. If all nodes are dead, use the desired count from their last reports.
-    wanted: deployed?.wanted ?? figures?.wanted ?? reports.reduce((sum, { service }) => sum + service.wanted, 0),
-    running: figures?.running ?? 0,
-    healthy: figures?.healthy ?? 0,
+    wanted,
+    running,
+    healthy,
+    instances,
+    origin,
     nodes,
     events,
     elsewhere: elsewhere.filter(({ service }) => service !== name),
@@ -204,22 +204,6 @@ async function eventsOf(
   const page = await timeline.query({ ...filter, sinceMs: nowMs - SINCE_MS }, { limit: EVENTS_MAX })
   // Omit alert events, because they only repeat the events that caused them.
   return page.events.filter(({ kind }) => kind !== 'alert')
-}
-
-/** Returns each node's latest report about a service. Reports from dead nodes are included. */
-function reportsOf(
-  metrics: Pick<DashboardSource, 'metrics'>,
-  name: string,
-): { nodeId: string; service: NodeService }[] {
-  const { coordinator, workers } = metrics.metrics()
-  const all = [
-    [coordinator.node_id, coordinator.services] as const,
-    ...Object.entries(workers).map(([id, { services }]) => [id, services] as const),
-  ]
-  return all.flatMap(([nodeId, services]) => {
-    const service = ownValue(services, name)
-    return service ? [{ nodeId, service }] : []
-  })
 }
 
 function newestFirst(a: TimelineEvent, b: TimelineEvent): number {

@@ -1,6 +1,7 @@
 import type { RunningWork } from '../../../base/services/running-work.ts'
 import type { StrayInstance } from '../../../base/services/stray-instance.ts'
 import type { NodeId, NodeRole } from '../../../base/cluster/identity.ts'
+import type { ClusterInstance, ClusterService } from '../../contract/cluster-service.ts'
 import type { LogLine } from '../../contract/log-line.ts'
 import type { MemberStatus } from '../../../base/cluster/member.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
@@ -28,6 +29,8 @@ export interface ServiceWhyFacts extends WhyContext {
   wanted: number
   running: number
   healthy: number
+  instances?: readonly ClusterInstance[]
+  origin?: ClusterService['origin'] | undefined
   /** The nodes on which the service runs or should run. */
   nodes: readonly { nodeId: NodeId; status: MemberStatus }[]
   /** Absent if the service was not installed with `p2p deploy`. */

@@ -5,7 +5,7 @@ import type { LogLine } from '../../contract/log-line.ts'
 import type { Problem } from '../../contract/problem.ts'
 import type { TimelineEvent } from '../../contract/timeline.ts'
 import type { WhyAnswer } from '../../contract/why-schemas.ts'
-import { isDatabaseStrain, remedyOf } from '../../problems/causes.ts'
+import { folderRemedy, isDatabaseStrain, remedyOf } from '../../problems/causes.ts'
 import { errorTextOf, haveStopped, isErrorLine } from '../../problems/logged-errors.ts'
 import { mainProblem } from '../../problems/problem-list.ts'
 import { spanText } from '../../problems/wording.ts'
@@ -49,6 +49,8 @@ export function whyService(facts: ServiceWhyFacts): WhyAnswer {
   const { deployment, healthy } = facts
   if (deployment?.hold) return whyHeld(facts, deployment.hold)
   if (deployment?.isStopped) return whyStopped(facts, deployment.by)
+  const stop = facts.origin === 'folder' ? stopOnNodes(facts) : undefined
+  if (stop && facts.wanted === 0) return answerOfStop(facts, stop)
 
   // A failed trial explains the crashes, and names the change to undo.
   const problems = ownProblems(facts)
@@ -71,18 +73,39 @@ function whyStopped(facts: ServiceWhyFacts, stoppedBy: string): WhyAnswer {
   const { name, events } = facts
   const stop = events.find(({ type, service }) => type === 'service-stopped' && service === name)
   const text = stop?.title ?? `${displayName(stoppedBy)} stopped ${name}`
-  const cause: WhyCause = { code: 'stopped', text, sinceMs: stop?.timeMs }
+  return answerOfStop(facts, { code: 'stopped', text, sinceMs: stop?.timeMs })
+}
 
+function answerOfStop(facts: ServiceWhyFacts, cause: WhyCause): WhyAnswer {
+  const { name } = facts
   const problems = ownProblems(facts)
   const sentences = [`${name} is not running because it was stopped`, ...describeStrays(facts), ...titlesOf(problems)]
   return answerOf('service', facts, { state: 'stopped', sentences, cause, problems })
+}
+
+/** Names the nodes on which a service has stopped, if no other instance is in trouble. */
+function stopOnNodes({ name, instances = [] }: ServiceWhyFacts): WhyCause | undefined {
+  const others = instances.filter(({ state }) => state !== 'healthy')
+  if (others.length === 0 || others.some(({ state }) => state !== 'stopped' && state !== 'stopping')) return undefined
+
+  const text = others
+    .map(({ node_id: nodeId, state, reason }) => reason ?? `${name} is ${state} on ${nodeId}`)
+    .join('; ')
+  const startable = others.find(({ actions }) => actions.includes('start'))
+  const remedy = startable
+    ? `To start it again: p2p start ${name} --node ${startable.node_id}`
+    : 'Check that its nodes are running: p2p nodes'
+  return { code: 'stopped', text, remedy }
 }
 
 /** Explains a service that is down or degraded: its cause, its other problems, and what may have triggered them. */
 function whyUnhealthy(facts: ServiceWhyFacts, main: Problem | undefined): WhyAnswer {
   const { name, healthy } = facts
   const problems = ownProblems(facts)
-  const cause = findCause(facts, main)
+  const isFolder = facts.origin === 'folder'
+  const stop = isFolder && !main ? stopOnNodes(facts) : undefined
+  const cause = stop ?? findCause(facts, main)
+  if (cause && isFolder) cause.remedy ??= folderRemedy(cause.likely ?? cause.code, name, cause.instance?.node_id)
 
   // The description of the state, or the cause, already covers these problems.
   const coveredIds = [`service/${name}`, `deploy/${name}`]

@@ -272,6 +272,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
   'GET /api/tokens': () => ({ path: '/api/tokens' }),
   'POST /api/tokens': () => ({ path: '/api/tokens', init: jsonBody({ role: 'worker' }), status: 201 }),
   'DELETE /api/tokens/{id}': () => ({ path: '/api/tokens/t1', init: { method: 'DELETE' }, status: 204 }),
+  'GET /api/services': () => ({ path: '/api/services' }),
   'GET /api/deployments': () => ({ path: '/api/deployments' }),
   'GET /api/deployments/{service}': () => ({ path: '/api/deployments/shop' }),
   'GET /api/deployments/{service}/history': () => ({ path: '/api/deployments/shop/history' }),

@@ -1,4 +1,5 @@
 import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
+import type { ClusterService } from '../../../../src/telemetry/contract/cluster-service.ts'
 import type { DashboardSource } from '../../../../src/telemetry/contract/dashboard-source.ts'
 import type {
   CallEdge,
@@ -6,7 +7,6 @@ import type {
   DashboardStats,
   HostStats,
   NodeService,
-  ServiceStats,
   ServicePoint,
   ServiceUsagePoint,
 } from '../../../../src/telemetry/contract/dashboard-schemas.ts'
@@ -58,8 +58,17 @@ export const NODE_SERVICE: NodeService = {
   p99_ms: null,
 }
 
-export const INVENTORY_FIGURES: ServiceStats = {
+export const INVENTORY_FIGURES: ClusterService = {
   name: 'inventory',
+  origin: 'folder',
+  description: 'Hosts',
+  status: 'healthy',
+  summary: '2 of 2',
+  tone: 'ok',
+  needs_attention: false,
+  problems: [],
+  restarts: 0,
+  instances: [],
   wanted: 2,
   running: 2,
   healthy: 2,
@@ -78,7 +87,7 @@ export class StubDashboard implements DashboardSource {
     ['worker-1', [historyPoint(1_000), historyPoint(5_000)]],
   ])
   cpuPercent = 12.5
-  figures: ServiceStats[] = [INVENTORY_FIGURES]
+  figures: ClusterService[] = [INVENTORY_FIGURES]
   edges: CallEdge[] = [{ from: 'coordinator-1', to: 'worker-1', calls_per_s: 2 }]
   items: Finding[] = []
   hostFigures: HostStats[] = []
@@ -147,7 +156,7 @@ export class StubDashboard implements DashboardSource {
     return service === 'shop' ? Array.from({ length: Math.min(points, 2) }, () => point) : []
   }
 
-  services(): ServiceStats[] {
+  services(): ClusterService[] {
     return this.figures
   }
 

@@ -86,8 +86,10 @@ test('returns node reports with the field names of version 2', () => {
   )
 })
 
-test('sums a service across live nodes, and ignores calls from stale reports', () => {
+test('sums a service across its nodes, and ignores calls from stale reports', () => {
   const { clock, membership, metrics } = startCluster()
+  const failing = { name: 'shop', version: '2.0.0', description: '', health: 'failing' as const, methods: [] }
+  membership.set(identity('w2', 'worker'), [failing])
   metrics.report('w1', report('w1', { services: { shop: SHOP } }))
   metrics.report('w2', report('w2', { services: { shop: { ...SHOP, version: '2.0.0', healthy: 0 } } }))
   const [shop] = metrics.services()
@@ -95,8 +97,8 @@ test('sums a service across live nodes, and ignores calls from stale reports', (
     [shop?.wanted, shop?.running, shop?.healthy, shop?.versions, shop?.nodes, shop?.calls_per_s, shop?.error_ratio],
     [2, 2, 1, ['1.0.0', '2.0.0'], ['w1', 'w2'], 4, 0.25],
   )
-  membership.set(identity('w2', 'worker'), [], 'dead')
-  assert.deepEqual(metrics.services()[0]?.nodes, ['w1'])
+  membership.set(identity('w2', 'worker'), [failing], 'dead')
+  assert.equal(metrics.services()[0]?.summary, '1 of 2, 1 lost')
   clock.advance(15_000)
   assert.equal(metrics.services()[0]?.calls_per_s, 0)
   assert.equal(metrics.services()[0]?.running, 1)
@@ -167,12 +169,6 @@ test('limits the number of service histories, and evicts one that has been idle 
   }
   tell(named(3_000))
   assert.deepEqual([await hasHistory('honest'), await hasHistory('s3000'), await hasHistory('s0')], [true, true, false])
-})
-
-test("prefers the orchestrator's desired instance count", () => {
-  const { metrics } = startCluster(() => new Map([['shop', 3]]))
-  metrics.report('w1', report('w1', { services: { shop: SHOP } }))
-  assert.equal(metrics.services()[0]?.wanted, 3)
 })
 
 test('represents calls between nodes as edges from caller to callee', () => {

@@ -14,8 +14,16 @@ function coordinator(status: object) {
       ['db', 1],
       ['stopped', 0],
     ])
-  const metrics = new ClusterMetrics({ clock, membership, wanted })
-  const deployed = { deployment: { service: 'db' }, wanted: 1, instances: [], problems: [], ...status }
+  const deployed = {
+    deployment: { service: 'db' },
+    wanted: 1,
+    running: 0,
+    healthy: 0,
+    instances: [],
+    problems: [],
+    ...status,
+  }
+  const metrics = new ClusterMetrics({ clock, membership, wanted, deployed: () => [deployed as never] })
   const needs = {
     clock,
     membership,

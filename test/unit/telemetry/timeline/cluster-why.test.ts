@@ -13,9 +13,10 @@ test('reports a service as down and names its nodes when they are all dead', asy
   membership.set({ cluster: 'blue', role: 'coordinator', nodeId: 'c1' }, [])
   const metrics = new ClusterMetrics({ clock, membership })
   const shop = { status: 'running', version: '1.0.0', wanted: 1, running: 1, healthy: 1, restarts: 0 }
+  const services = [{ name: 'shop', version: '1.0.0', description: '', health: 'healthy' as const, methods: [] }]
   const workers = ['w1', 'w2']
   for (const nodeId of workers) {
-    membership.set({ cluster: 'blue', role: 'worker', nodeId }, [])
+    membership.set({ cluster: 'blue', role: 'worker', nodeId }, services)
     metrics.report(nodeId, {
       worker_id: nodeId,
       sent_at: clock.wallMs(),
@@ -43,7 +44,7 @@ test('reports a service as down and names its nodes when they are all dead', asy
   })
   assert.equal((await why.why('service', 'shop'))?.state, 'well')
   for (const [index, nodeId] of workers.entries()) {
-    membership.set({ cluster: 'blue', role: 'worker', nodeId }, [], 'dead')
+    membership.set({ cluster: 'blue', role: 'worker', nodeId }, services, 'dead')
     deaths.push({
       id: index + 1,
       timeMs: clock.wallMs(),

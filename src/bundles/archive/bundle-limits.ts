@@ -8,8 +8,8 @@ export const BUNDLE_LIMITS = {
   layerBytesMax: 8 * 1_024 * MIB - 1,
   layerUnpackedBytesMax: 64 * 1_024 * MIB,
   /** Size of the manifest's JSON, which is held in memory. */
-  manifestBytesMax: 8 * MIB,
-  fileCountMax: 32_768,
+  manifestBytesMax: 16 * MIB,
+  fileCountMax: 65_536,
   segmentCountMax: 8_192,
   fileBytesMax: 256 * MIB,
   /** Total unpacked size of all files. */

@@ -376,8 +376,8 @@ const HOSTILE: Hostile[] = [
     reason: 'too-many-files',
     bytes: () => bundleOf(manyFiles(BUNDLE_LIMITS.fileCountMax + 1)),
   },
-  manifestText('a manifest of 9 MiB', 'P2P_BUNDLE_TOO_LARGE', 'manifest-too-large', (text) =>
-    text.padEnd(9 * 1_024 * 1_024),
+  manifestText('a manifest of 17 MiB', 'P2P_BUNDLE_TOO_LARGE', 'manifest-too-large', (text) =>
+    text.padEnd(17 * 1_024 * 1_024),
   ),
   manifestText('no JSON', 'P2P_BUNDLE_INVALID', 'manifest-json', () => 'format: 1'),
   manifestText('an empty manifest', 'P2P_BUNDLE_INVALID', 'manifest-json', () => ''),

@@ -187,7 +187,7 @@ export const COMMANDS: Readonly<Record<string, readonly CommandEntry[]>> = {
     },
     {
       name: 'exec',
-      usage: '[options] <service> <command...>',
+      usage: '[options] <service> [command...]',
       summary: "Run a command with a service's files, secrets and permissions",
       load: () => import('./commands/services/exec.ts'),
     },

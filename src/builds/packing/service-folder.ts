@@ -273,6 +273,11 @@ function readList(listed: unknown): { roots: string[]; excluded: string[] } {
   }
   const paths = listed.map((item: string) => {
     const path = item.replace(/^!/, '').replace(/^\.\//, '').replace(/\/$/, '')
+    if (path.includes('*')) {
+      const sentence = `has the pattern ${JSON.stringify(item)} in "files", which takes no wildcards. List files or folders instead.`
+      throw invalidFolder('files-list', 'manifest.json', sentence)
+    }
+
     const fault = path === EVERYTHING ? undefined : nameFault(inBundle(path))
     if (fault)
       throw invalidFolder(

@@ -43,7 +43,12 @@ export function damagedError(
 }
 
 export function tooLargeError(reason: string, entry: string | undefined, sentence: string): DeployError {
-  return bundleError('P2P_BUNDLE_TOO_LARGE', reason, entry, `${sentence} Exclude files that the service does not need, or set "build: true", so that a node installs its packages.`)
+  return bundleError(
+    'P2P_BUNDLE_TOO_LARGE',
+    reason,
+    entry,
+    `${sentence} Exclude files that the service does not need, or set "build: true", so that a node installs its packages.`,
+  )
 }
 
 /** Like {@link tooLargeError}, for a user who is packing a folder. */

@@ -218,3 +218,15 @@ test("the shop's tests pass", { skip }, async (t) => {
   assert.equal(code, 0, text)
   assert.match(text, /the only chair is sold once/)
 })
+
+test("the tests of a project's Python services run too", async (t) => {
+  const { run } = await projectFolder(t, {
+    'p2p.yaml': 'name: shop\nservices:\n  prices: { path: prices }\n',
+    'prices/main.py': 'from layers.service import BaseService\nclass Run(BaseService): pass\n',
+    'prices/test_main.py':
+      'import unittest\nclass Test(unittest.TestCase):\n  def test_sum(self): self.assertEqual(1, 2)\n',
+  })
+  const { code, text } = await run()
+  assert.match(text, /Python tests in prices:[^]*FAIL: test_sum/)
+  assert.equal(code, 1)
+})

@@ -1,13 +1,14 @@
-import { existsSync, realpathSync } from 'node:fs'
-import { delimiter, join, resolve } from 'node:path'
+import { existsSync, globSync, realpathSync } from 'node:fs'
+import { delimiter, join, relative, resolve } from 'node:path'
 import type { Command } from '@commander-js/extra-typings'
 import { CliError, messageOf, usageError } from '../../../base/errors.ts'
+import { isWithin } from '../../../base/system/is-within.ts'
 import { hasPythonService } from '../../../builds/detect/detect-service.ts'
 import { type Child, startChild } from '../../../platform/os/index.ts'
 import { pythonDirectory } from '../../../platform/release-files.ts'
 import { checkDeployable } from '../../../project-file/develop/check-deployable.ts'
 import { LOCAL_ENVIRONMENT } from '../../../project-file/develop/local-file.ts'
-import { findLocalProject } from '../../../project-file/project/local-project.ts'
+import { findLocalProject, type LocalProject } from '../../../project-file/project/local-project.ts'
 import { requireFolder } from '../../../project-file/service/service-folder.ts'
 import { linkPackage } from '../../develop/link-package.ts'
 import { withTestDatabases } from '../../test/test-databases.ts'
@@ -62,16 +63,39 @@ async function test(cli: CliContext, directory: string | undefined, flags: Flags
   // In CI, an outdated file is for "p2p types --check" to find.
   if (!cli.environment['CI']) await updateTypes(cli, folder)
 
-  const runTests = (variables: Variables): Promise<number> =>
-    isPython ? testPython(cli, folder, variables) : testTypeScript(cli, folder, flags, variables)
-
-  const written = flags.database ? findLocalProject(cli, folder) : undefined
+  const written = findLocalProject(cli, folder)
   const hasLocal = written?.environments.includes(LOCAL_ENVIRONMENT)
   const project = hasLocal ? findLocalProject(cli, folder, LOCAL_ENVIRONMENT) : written
 
+  const others = testedPythonFolders(project, folder)
+  const nameOf = (other: string): string => relative(cli.workingDirectory, other)
+  if (unsupported && others.length > 0)
+    cli.stderr.write(`--${unsupported} leaves out the Python tests in ${others.map(nameOf).join(', ')}\n`)
+
   // The test runner receives Ctrl-C too, so wait for the runner to exit before this process does.
-  return withInterruption(cli, (signal) =>
-    project ? withTestDatabases(cli, { project, folder, signal }, runTests) : runTests({}),
+  return withInterruption(cli, (signal) => {
+    const runTests = async (variables: Variables): Promise<number> => {
+      let code = await (isPython ? testPython(cli, folder, variables) : testTypeScript(cli, folder, flags, variables))
+      for (const other of unsupported ? [] : others) {
+        signal.throwIfAborted()
+        cli.stderr.write(`\nPython tests in ${nameOf(other)}:\n`)
+        code = (await testPython(cli, other, variables)) || code
+      }
+      return code
+    }
+    return project && flags.database ? withTestDatabases(cli, { project, folder, signal }, runTests) : runTests({})
+  })
+}
+
+/** Returns the project's Python services below `folder` that have files which unittest would look for. */
+function testedPythonFolders(project: LocalProject | undefined, folder: string): string[] {
+  const below = (project?.services ?? []).flatMap(({ sdkFolder }) => sdkFolder ?? [])
+  return [...new Set(below)].filter(
+    (each) =>
+      each !== folder &&
+      isWithin(each, folder) &&
+      hasPythonService(each) &&
+      globSync('**/test*.py', { cwd: each, exclude: ['**/site-packages'] }).length > 0,
   )
 }
 

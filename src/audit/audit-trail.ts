@@ -6,6 +6,7 @@ import type {
   AuditQuery,
   AuditReader,
   AuditRecord,
+  AuditSubject,
   AuditTrail,
   AuditVerdict,
 } from '../base/logging/audit.ts'
@@ -95,13 +96,13 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
     await this.#writer.close()
   }
 
-  async begin(action: AuditAction): Promise<(outcome: AuditOutcome, detail?: string) => void> {
+  async begin(action: AuditAction): Promise<(outcome: AuditOutcome, detail?: string, subject?: AuditSubject) => void> {
     const intent = await this.#append({ ...action, phase: 'intent' })
     let isEnded = false
-    return (outcome, detail) => {
+    return (outcome, detail, subject) => {
       if (isEnded) return
       isEnded = true
-      this.#write({ ...action, phase: 'outcome', intent, outcome, detail })
+      this.#write({ ...action, ...subject, phase: 'outcome', intent, outcome, detail })
     }
   }
 

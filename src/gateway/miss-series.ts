@@ -18,6 +18,8 @@ const PROMPT_SHARE_MIN = 0.8
 const REQUESTS_PER_PAGE = 10
 /** Only the kinds of misses that were seen last are examined. */
 const KINDS_MAX = 100
+/** The usual redirects vary by chance, which must not rank them above a route that has been failing for a while. */
+const REDIRECT_RISE_MIN = 2
 
 /** A host's counts in one interval. Times are relative to now. */
 export interface TimedTable extends Pick<RouteSlot, 'fromMs' | 'toMs'> {
@@ -26,8 +28,8 @@ export interface TimedTable extends Pick<RouteSlot, 'fromMs' | 'toMs'> {
 
 /** Whether a trial can learn from these misses. A scanner's paths have never worked. @param earlier the host's counts so far */
 export function isWorthKeeping(misses: RouteMisses, earlier: readonly RouteTable[]): boolean {
-  const { route, status, resource, isUnfollowed } = misses
-  if (resource || isUnfollowed) return true
+  const { route, status, resource, isUnfollowed, target } = misses
+  if (resource || isUnfollowed || target !== undefined) return true
 
   const counts = earlier.flatMap((table) => table.get(route) ?? [])
   const { successes, durations } = sumOf(counts.map((traffic) => [route, traffic]))
@@ -43,10 +45,10 @@ export function missSeries(tables: readonly TimedTable[]): MissSeries[] {
   for (const { table } of tables.filter(({ toMs }) => toMs > -HOUR_MS).sort((a, b) => b.toMs - a.toMs))
     for (const [key, misses] of table.misses) if (misses.count > 0 && kinds.size < KINDS_MAX) kinds.set(key, misses)
 
-  const ranked = [...kinds].map(([key, { route, status, resource, isUnfollowed }]) => {
-    const kind = { route, status, resource, isUnfollowed }
+  const ranked = [...kinds].map(([key, { route, status, resource, isUnfollowed, target }]) => {
+    const kind = { route, status, resource, isUnfollowed, target }
     const slots = tables.flatMap((table) => slotOf(table, key, kind) ?? [])
-    return { series: { ...kind, slots }, rise: riseOf(slots) }
+    return { series: { ...kind, slots }, rise: riseOf(slots) - (target === undefined ? 0 : REDIRECT_RISE_MIN) }
   })
   ranked.sort((a, b) => b.rise - a.rise)
   return ranked.slice(0, FAILING_ROUTES_MAX).map(({ series }) => series)
@@ -55,15 +57,18 @@ export function missSeries(tables: readonly TimedTable[]): MissSeries[] {
 function slotOf(
   { table, fromMs, toMs }: TimedTable,
   key: string,
-  { route, resource, isUnfollowed }: Omit<MissSeries, 'slots'>,
+  kind: Omit<MissSeries, 'slots'>,
 ): RouteSlot | undefined {
+  const { route, resource, isUnfollowed, target } = kind
   const row = table.misses.get(key)
-  if (!row && (isUnfollowed || table.hasDroppedMisses)) return undefined
+  if (!row && (isUnfollowed || table.hasDropped(kind))) return undefined
 
   // A table that has grouped the route no longer has its successes, so the row has a duplicate.
   const ofRoute = (isUnfollowed ? undefined : table.get(route)?.successes) ?? row?.successes ?? 0
-  const successes = Math.max(ofRoute, resource ? Math.ceil(table.successes / REQUESTS_PER_PAGE) : 0)
   const { count: failures = 0, failedClients } = row ?? {}
+  // A redirect is one of its route's successes.
+  const others = target === undefined ? ofRoute : ofRoute - failures
+  const successes = Math.max(others, resource ? Math.ceil(table.successes / REQUESTS_PER_PAGE) : 0)
   if (successes + failures === 0) return undefined
 
   const delayMs = isUnfollowed ? FOLLOW_UP_MS : 0

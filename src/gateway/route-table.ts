@@ -1,6 +1,7 @@
 import { addHistogram } from '../base/duration-histogram.ts'
 import {
   missKey,
+  type MissKind,
   type RouteMisses,
   noRouteTraffic,
   OTHER_ROUTES,
@@ -23,7 +24,8 @@ export class RouteTable {
   successes = 0
   /** By {@link missKey}. */
   readonly misses = new Map<string, Required<Pick<RouteMisses, 'successes'>> & RouteMisses>()
-  hasDroppedMisses = false
+  /** Redirects have the same limit as the other misses, and displace none of them. */
+  readonly #room = { redirects: { used: 0, hasDropped: false }, others: { used: 0, hasDropped: false } }
   readonly #routes = new Map<string, RouteTraffic>()
   readonly #keepsClients: boolean
   readonly #keepsPercentiles: boolean
@@ -55,11 +57,7 @@ export class RouteTable {
   addMisses(report: readonly RouteMisses[]): void {
     for (const { count, successes = 0, failedClients = [], ...kind } of report) {
       const key = missKey(kind)
-      const isFull = this.misses.size >= Math.min(MISSES_MAX.all, this.size + MISSES_MAX.extra)
-      if (isFull && !this.misses.has(key)) {
-        this.hasDroppedMisses = true
-        continue
-      }
+      if (!this.misses.has(key) && !this.#makeRoom(kind)) continue
 
       const sum = this.misses.get(key) ?? { ...kind, count: 0, successes: 0 }
       this.misses.set(key, sum)
@@ -67,6 +65,19 @@ export class RouteTable {
       sum.successes += successes
       if (this.#keepsClients) for (const [client, times] of failedClients) addFailedClient(sum, client, times)
     }
+  }
+
+  /** Whether misses of this kind may have been left out. */
+  hasDropped({ target }: MissKind): boolean {
+    return this.#room[target === undefined ? 'others' : 'redirects'].hasDropped
+  }
+
+  #makeRoom({ target }: MissKind): boolean {
+    const room = this.#room[target === undefined ? 'others' : 'redirects']
+    const isFull = room.used >= Math.min(MISSES_MAX.all, this.size + MISSES_MAX.extra)
+    if (isFull) room.hasDropped = true
+    else room.used++
+    return !isFull
   }
 
   /** Groups similar routes, and then keeps those with the largest share of the requests, the failures or the time. */

@@ -48,6 +48,11 @@ export function setBearer(token: string | undefined): void {
   bearer = token
 }
 
+/** Whether a request was refused only because another change is in progress. */
+export function isBusy(error: unknown): boolean {
+  return error instanceof ApiError && error.code === 'P2P_DEPLOY_BUSY'
+}
+
 /** Registers the listener to call when the session expires or is revoked. */
 export function whenUnauthorized(listener: () => void): void {
   onUnauthorized = listener

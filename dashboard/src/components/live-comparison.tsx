@@ -1,11 +1,12 @@
 import { useDebouncedValue } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
 import { useId } from 'react'
-import { messageOf } from '../api/http.ts'
+import { isBusy, messageOf } from '../api/http.ts'
 import { Comparison, type Row } from './comparison.tsx'
 import { escapeInvisible } from './visible-text.ts'
 
 const TYPING_MS = 500
+const RETRY_MS = 2_000
 
 export interface Compared {
   comparison?: Row[] | undefined
@@ -28,7 +29,7 @@ export function useLiveComparison<Input>(
 ): LiveResult {
   const typed = JSON.stringify(input)
   const [settled] = useDebouncedValue(typed, TYPING_MS)
-  const { data, error, isPending } = useQuery({
+  const { data, error, failureReason, isPending } = useQuery({
     queryKey: ['comparison', useId(), typed],
     queryFn: ({ signal }) => compare(input as Input, signal),
     enabled: input !== undefined && typed === settled,
@@ -36,15 +37,18 @@ export function useLiveComparison<Input>(
     staleTime: 'static',
     // The input may be a secret.
     gcTime: 0,
-    retry: false,
+    // Another change is in progress, and this one can be planned once that has ended.
+    retry: (_count, failure) => isBusy(failure),
+    retryDelay: RETRY_MS,
   })
 
-  return input === undefined ? { isPending: false } : { data, error, isPending }
+  const failure = error ?? (isPending ? failureReason : null)
+  return input === undefined ? { isPending: false } : { data, error: failure, isPending }
 }
 
 export function LiveComparison({ result: { isPending, data, error } }: { result: LiveResult }) {
-  if (isPending) return <p className="muted">Computing changes…</p>
   if (error) return <p className="bad wrap">{escapeInvisible(messageOf(error))}</p>
+  if (isPending) return <p className="muted">Computing changes…</p>
   if (!data) return null
 
   return (

@@ -2,6 +2,7 @@ import { Button, NativeSelect } from '@mantine/core'
 import { keepPreviousData, useInfiniteQuery, useQuery } from '@tanstack/react-query'
 import { getRouteApi } from '@tanstack/react-router'
 import type { ApiQuery, ApiTimelineEvent } from '../../../src/api/types.ts'
+import { actionText, targetText } from '../../../src/telemetry/contract/audit-text.ts'
 import { pollEvery, isRejected } from '../api/polling.ts'
 import { call } from '../api/http.ts'
 import { hasRole } from '../api/session.ts'
@@ -60,6 +61,9 @@ export function EventsPage() {
         {view === 'timeline' && <Timeline />}
         {view === 'alerts' && <AlertsPanel />}
         {view === 'audit' && mayAudit && <Audit />}
+        {view === 'audit' && !mayAudit && (
+          <Empty title="Only admins can read the audit log">The timeline also shows what users have changed.</Empty>
+        )}
       </div>
     </>
   )
@@ -194,8 +198,16 @@ function Audit() {
         { title: 'Time', cell: ({ time }) => <span className="mono">{dateTime(time)}</span> },
         { title: 'Node', cell: ({ node_id: node }) => node },
         { title: 'Actor', cell: ({ who }) => escapeInvisible(who) },
-        { title: 'Action', cell: ({ act }) => <span className="mono">{escapeInvisible(act)}</span> },
-        { title: 'Target', kind: 'wide', cell: ({ target }) => escapeInvisible(target ?? '') },
+        {
+          title: 'Action',
+          kind: 'fits',
+          cell: (record) => (
+            <>
+              {escapeInvisible(record.outcome === 'succeeded' ? actionText(record) : targetText(record))}
+              <div className="mono muted">{escapeInvisible(record.act)}</div>
+            </>
+          ),
+        },
         {
           title: 'Outcome',
           cell: ({ phase, outcome }) => (outcome ? <State word={outcome} /> : <span className="muted">{phase}</span>),

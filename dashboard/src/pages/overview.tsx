@@ -26,7 +26,7 @@ export function OverviewPage() {
   const troubles = useProblems()
   const isKnown = useIsStatusKnown()
   const services = useServices()
-  const recovered = useAlerts()?.alerts.filter((alert) => alert.is_cleared) ?? []
+  const past = useAlerts()?.past_problems ?? []
   const pending = usePending()
   const deployments = useDeployments().data ?? []
   if (!view.isLoaded) return <PageLoading />
@@ -34,10 +34,10 @@ export function OverviewPage() {
   const userServices = services.filter((service) => service.origin !== 'builtin' || isUnhealthy(service))
   const isBusy = deployments.some(({ rollout }) => rollout?.state === 'running')
   const timeline =
-    troubles.length + recovered.length + pending.length > 0 || isBusy ? (
-      <LastHour troubles={troubles} recovered={recovered} pending={pending} services={services} />
+    troubles.length + pending.length > 0 || isBusy ? (
+      <LastHour troubles={troubles} past={past} pending={pending} services={services} />
     ) : (
-      <LastDay services={services} nodes={members} />
+      <LastDay past={past} services={services} nodes={members} />
     )
   return (
     <>
@@ -71,13 +71,9 @@ function HealthyHeader({ services, nodes }: { services: readonly ShownService[];
   const watchedSince = useCluster((view) => view.watchedSince)
   const nextFull = useCluster((view) => view.nextFullDisk)
   const now = useNow()
-  // Resolved alerts are retained for one day.
-  const resolved = alerts?.alerts
-    .flatMap(({ resolved_at: at }) => at ?? [])
-    .sort()
-    .at(-1)
-  const since = alerts ? (resolved ?? watchedSince) : undefined
-  const quietMs = since === undefined ? 0 : now - toUnixMs(since)
+  // Nothing is known about the time before the coordinator started.
+  const times = alerts ? [alerts.past_problems?.[0]?.until, watchedSince].flatMap((time) => time ?? []) : []
+  const quietMs = times.length === 0 ? 0 : now - Math.max(...times.map((time) => toUnixMs(time)))
   const userServices = services.filter(({ origin }) => origin !== 'builtin').length
   return (
     <PageHeader

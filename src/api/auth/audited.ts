@@ -1,3 +1,4 @@
+import type { AuditSubject } from '../../base/logging/audit.ts'
 import { ACCESS, type RouteKey } from '../../access/rights/access-table.ts'
 
 /** Routes that are read-only despite their HTTP method, or whose action is already audited elsewhere. */
@@ -29,6 +30,30 @@ const AUDITED_OPEN_ROUTES: ReadonlySet<RouteKey> = new Set<RouteKey>([
 /** Whether the route is both audited and public. Anyone can call such a route, so failed attempts could flood the audit log. */
 export function isAuditedOpenRoute(key: RouteKey): boolean {
   return AUDITED_OPEN_ROUTES.has(key)
+}
+
+/** The names under which requests give their subject. No such field may ever hold a secret. */
+const SUBJECT_FIELDS = {
+  verb: ['action'],
+  service: ['service', 'service_name'],
+  node: ['node', 'node_id', 'worker_id'],
+} as const
+
+/** Finds what a request concerns. @param request after its validation */
+export function subjectOf(key: RouteKey, request: { params: unknown; query: unknown; body: unknown }): AuditSubject {
+  const params = Object(request.params) as Record<string, unknown>
+  const ofPath = {
+    service: key.includes(' /services/{name}') ? params['name'] : undefined,
+    node: /\/(?:nodes|gateways)\/\{id\}/.test(key) ? params['id'] : undefined,
+  }
+  const sources = [ofPath, params, request.query, request.body].map((each) => Object(each) as Record<string, unknown>)
+
+  const found = Object.entries(SUBJECT_FIELDS).flatMap(([part, names]) => {
+    const values = sources.flatMap((source) => names.map((name) => source[name]))
+    const value = values.find((each) => typeof each === 'string')
+    return value === undefined ? [] : [[part, value]]
+  })
+  return Object.fromEntries(found) as AuditSubject
 }
 
 /** Whether calls to the route are audited: sign-ins, and restricted routes that change something. */

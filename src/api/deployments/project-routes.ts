@@ -195,7 +195,9 @@ export function registerProjectRoutes(app: App, needs: RouteNeeds): void {
       const found = projects()
         .revisions(name)
         .find(({ number }) => number === revision)
-      if (found) return toSnakeCase({ revision, failedTrial: found.failedTrial, ...outlook })
+      // A deploy reports its pages with its rollouts, and does not fail for one that has never worked.
+      const failedTrial = found?.failedTrial?.isOfPage ? undefined : found?.failedTrial
+      if (found) return toSnakeCase({ revision, failedTrial, ...outlook })
 
       const message = `${name} has no revision ${revision}. List its revisions with: p2p history ${name}`
       throw new DeployError('P2P_DEPLOY_NO_EARLIER', message, { project })

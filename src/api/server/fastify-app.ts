@@ -11,12 +11,12 @@ import fastify, {
 import { distance } from 'fastest-levenshtein'
 import { serializerCompiler, validatorCompiler, type ZodTypeProvider } from 'fastify-type-provider-zod'
 import { assert } from '../../base/assert.ts'
-import type { AuditAction, AuditOutcome, AuditTrail } from '../../base/logging/audit.ts'
+import type { AuditAction, AuditOutcome, AuditSubject, AuditTrail } from '../../base/logging/audit.ts'
 import { codeOf, messageOf, P2PError, RpcError } from '../../base/errors.ts'
 import { lostInteger } from '../../base/json/exact-number.ts'
 import { ANONYMOUS, type Principal, principalLabel } from '../../base/cluster/identity.ts'
 import { ACCESS, accessRoleOf, type RouteKey } from '../../access/rights/access-table.ts'
-import { isAudited, isAuditedOpenRoute } from '../auth/audited.ts'
+import { isAudited, isAuditedOpenRoute, subjectOf } from '../auth/audited.ts'
 import type { RecordAction } from '../../access/tokens/record-action.ts'
 import { forbiddenKeyIn, isTooDeep, RPC_LIMITS } from '../../rpc/index.ts'
 import { CredentialWatch } from './credential-watch.ts'
@@ -37,7 +37,11 @@ declare module 'fastify' {
     /** What the caller may view and change. Set with `caller`. */
     rights: Rights
     /** Records the action's outcome in the audit log. Undefined for routes that are not audited. */
-    endAct: ((outcome: AuditOutcome, detail: string) => void) | undefined
+    endAct: ((outcome: AuditOutcome, detail: string, subject: AuditSubject) => void) | undefined
+    /** What an audited request says that it concerns. */
+    actSubject: AuditSubject | undefined
+    /** The node on which the action runs, if its handler chooses that. */
+    actNode: string | undefined
     /** Audits an action on a public route. Call it once the user is known and before the action takes effect. */
     recordAct: RecordAction
     /** Why an action on a public route failed, if the status code does not show it. */
@@ -146,6 +150,8 @@ export function createApp(needs: RouteNeeds): App {
   app.decorateRequest('rights')
   app.decorateRequest('endAct')
   app.decorateRequest('actNote')
+  app.decorateRequest('actSubject')
+  app.decorateRequest('actNode')
   app.decorateRequest('recordAct', async () => {})
   app.decorateRequest('actFailure')
   app.removeAllContentTypeParsers()
@@ -194,6 +200,10 @@ export function createApp(needs: RouteNeeds): App {
       request.endAct = (outcome, detail) => open.end(outcome === 'succeeded', detail)
     } else request.endAct = await audit.begin(action())
   })
+  app.addHook('preHandler', (request, _reply, done) => {
+    if (request.endAct && !request.is404) request.actSubject = subjectOf(keyOf(request) as RouteKey, request)
+    done()
+  })
   app.addHook('preSerialization', async (request, _reply, payload) => forCaller(request, payload))
   app.addHook('onSend', async (request, reply, payload) => {
     // Computed last, because the request itself may have changed the coordinators.
@@ -211,9 +221,10 @@ export function createApp(needs: RouteNeeds): App {
   })
   app.addHook('onResponse', async (request, reply) => {
     counts.add(request.is404 ? undefined : keyOf(request), reply.statusCode)
-    const { actNote, actFailure } = request
+    const { actNote, actFailure, actSubject, actNode } = request
     const detail = [reply.statusCode, actFailure, actNote].filter((part) => part !== undefined).join(' ')
-    request.endAct?.(reply.statusCode < 400 && actFailure === undefined ? 'succeeded' : 'failed', detail)
+    const outcome = reply.statusCode < 400 && actFailure === undefined ? 'succeeded' : 'failed'
+    request.endAct?.(outcome, detail, { ...actSubject, ...(actNode !== undefined && { node: actNode }) })
   })
   app.setErrorHandler(async (error, request, reply) => {
     const problem = forCaller(request, toProblem(error, request, log))

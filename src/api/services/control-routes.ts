@@ -37,6 +37,7 @@ function registerServiceControl(app: App, { clock, membership, services }: Route
     service: string,
     action: 'start' | 'stop' | 'restart',
   ) {
+    request.actNode = nodeId
     const context = { caller: request.caller, traceId: request.id, deadlineMs: clock.nowMs() + CONTROL_MS_MAX }
     await services.call('deploy_agent/control_service', { service_name: service, action }, context, nodeId)
     return { success: true as const, worker_id: nodeId, service_name: service, action }

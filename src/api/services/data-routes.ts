@@ -79,7 +79,7 @@ export async function streamTransfer(
     direction: DataDirection
     dump?: DumpOptions
   },
-  request: Pick<FastifyRequest, 'actNote' | 'caller' | 'id'>,
+  request: Pick<FastifyRequest, 'actNote' | 'actNode' | 'caller' | 'id'>,
   reply: FastifyReply,
 ): Promise<never> {
   const { clock, services } = needs
@@ -91,6 +91,7 @@ export async function streamTransfer(
       : { ...(await deployments.prepareCommand(service, node)), signal: new AbortController().signal }
   const { nodeId, signal } = place
   finished(reply.raw, () => void place.release(undefined))
+  request.actNode = nodeId
   request.actNote = `on ${nodeId}`
   // A node knows no projects, and transfers data only for an admin. The route has checked that an owner has this service.
   const caller =

@@ -113,12 +113,13 @@ interface StreamedCommand {
 export async function streamCommand(
   needs: RouteNeeds,
   { service, node, command, note, caller }: StreamedCommand,
-  request: Pick<FastifyRequest, 'actNote' | 'caller' | 'id'>,
+  request: Pick<FastifyRequest, 'actNote' | 'actNode' | 'caller' | 'id'>,
   reply: FastifyReply,
 ): Promise<never> {
   const { nodeId, release } = await placeOf(needs, service, node)
   // Release the service that was prepared for this command, even if the client disconnects before the first line of output.
   if (release) finished(reply.raw, () => void release())
+  request.actNode = nodeId
   request.actNote = cutText(`on ${nodeId}: ${note}`, NOTE_LENGTH_MAX)
   const context = {
     caller: caller ?? request.caller,

@@ -11,6 +11,9 @@ const AUDIT_RECORD = z.object({
   role: z.string().optional(),
   from: z.string().optional(),
   target: z.string().optional(),
+  verb: z.string().optional().register(SCHEMA_DOCS, { description: 'Which of its actions the route was asked for' }),
+  service: z.string().optional().register(SCHEMA_DOCS, { description: 'The service that was acted on' }),
+  node: z.string().optional().register(SCHEMA_DOCS, { description: 'The node that was acted on' }),
   trace_id: z.string().optional(),
   outcome: z.enum(['succeeded', 'failed', 'refused']).optional(),
   intent: z.int().optional().register(SCHEMA_DOCS, {

@@ -1,5 +1,14 @@
 import type { NodeId } from '../cluster/identity.ts'
 
+/** What an action concerns. It is known once the request has been read, so only the record of the outcome has it. */
+export interface AuditSubject {
+  /** For a route that has several actions, such as `stop`. */
+  verb?: string | undefined
+  service?: string | undefined
+  /** The node that is acted on, rather than the one that writes the record. */
+  node?: string | undefined
+}
+
 /** A privileged action that is about to be performed. */
 export interface AuditAction {
   /** A route such as `POST /api/tokens`, or a method such as `rpc inventory/clear`. */
@@ -19,7 +28,7 @@ export interface AuditAction {
 export type AuditOutcome = 'succeeded' | 'failed' | 'refused'
 
 /** One audit log record. */
-export interface AuditRecord extends AuditAction {
+export interface AuditRecord extends AuditAction, AuditSubject {
   /** Per-node sequence number, starting at 1, without gaps. */
   seq: number
   /** ISO 8601, UTC. */
@@ -45,7 +54,7 @@ export interface AuditTrail {
    * @returns a function that records the outcome without waiting for the disk
    * @throws {StorageError} P2P_STORAGE_FULL, P2P_STORAGE_FAILED or P2P_STORAGE_CLOSED; the action must not be performed in that case
    */
-  begin(action: AuditAction): Promise<(outcome: AuditOutcome, detail?: string) => void>
+  begin(action: AuditAction): Promise<(outcome: AuditOutcome, detail?: string, subject?: AuditSubject) => void>
   /**
    * Records an action that was not performed. Never throws or blocks. If one source causes a flood of refusals, the refusals are counted
    * instead of being recorded individually.

@@ -236,7 +236,7 @@ export const REVISION = z
     on_trial_until_ms: describe(z.number().optional(), 'Set during the ten minutes after its deploy has succeeded'),
     failed_trial: describe(
       FAILED_TRIAL.optional(),
-      'Set if it broke something in that time. `state` stays `succeeded`',
+      'Set if it broke something in that time, or its site failed. `state` stays `succeeded`',
     ),
     is_running: describe(z.boolean(), 'Whether this is the revision that the project runs'),
     based_on: describe(z.int().optional(), 'The revision whose code and file it keeps'),

@@ -16,6 +16,7 @@ export const FAILED_TRIAL = z
     host: describe(z.string().optional(), 'Set if a route failed'),
     route: describe(z.string().optional(), 'That route, such as `POST /checkout`, if it was recorded'),
     method: describe(z.string().optional(), 'Set if the calls or tasks of a method failed'),
+    is_of_page: describe(z.literal(true).optional(), 'Set if a page failed its check when the deploy ended'),
     is_logged: describe(z.literal(true).optional(), "Set if errors have replaced a worker's other log lines"),
     title: describe(z.string(), 'What failed. It quotes nothing that the app has logged'),
     detail: z.string(),
@@ -51,8 +52,15 @@ export interface TrialOutlooks {
 export interface TrialFailure extends Omit<FailedTrial, 'undoneBy' | 'remedy'> {
   /** `due` until the cluster has tried to undo it. `doubted` while one client may have caused all the evidence. */
   autoUndo?: 'due' | 'doubted' | undefined
-  /** Set if one client may have failed the route. A stranger must not decide which revision a rollback skips. */
-  isUnconfirmed?: true
+}
+
+/**
+ * A site that failed while a revision ran, without the evidence that blames the revision for it. Users see a failed trial,
+ * and a rollback skips the revision, but the cluster undoes nothing. See docs/adr/0124-results-that-stay.md.
+ */
+export interface SiteFailure extends Omit<FailedTrial, 'undoneBy' | 'remedy' | 'notUndone'> {
+  /** Set if the failures began with this revision. */
+  isNew?: true
 }
 
 /** A revision, as far as its trial needs it. */
@@ -70,6 +78,8 @@ export interface TrialRevision {
   /** Whether it has been undone, or has failed and been replaced. */
   isWithdrawn: boolean
   withdrawnAtMs: number | undefined
+  /** When the project last changed, if that was after this revision was withdrawn. Any such change may have been the fix. */
+  lastFixAtMs: number | undefined
   /** Whether a later revision has set out to undo it, with whatever result. */
   hasUndoAttempt: boolean
   /** Whether no earlier revision has succeeded. */
@@ -81,6 +91,7 @@ export interface TrialRevision {
   undoObstacle: string | undefined
   remedy: string
   failure: TrialFailure | undefined
+  hasSiteFailure: boolean
 }
 
 export interface ProjectTrials {
@@ -88,4 +99,5 @@ export interface ProjectTrials {
   revisions(project: string): readonly TrialRevision[]
   /** Stores the failure with its revision, unless that has left the history. */
   record(project: string, revision: number, failure: TrialFailure): Promise<void>
+  recordSiteFailure(project: string, revision: number, failure: SiteFailure): Promise<void>
 }

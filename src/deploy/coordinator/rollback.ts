@@ -12,6 +12,8 @@ import type { DeploymentPreviewNeeds } from './deployment-preview.ts'
 import { limitRefusals } from './limited-deploy.ts'
 import { isSameApartFromSecretValues, withProcessGeneration } from './next-deployment.ts'
 import { loginVersion } from './projects/generated-secrets.ts'
+import type { Revision } from './projects/project-store.ts'
+import { isOfFailedRevision } from './projects/revisions.ts'
 import { lastOtherVersion } from './retained-versions.ts'
 import { brokenUses, useRefusals } from './use-checks.ts'
 import { abandonedVolumes } from './volume-checks.ts'
@@ -25,6 +27,7 @@ import { restoredAccess, versionIn } from './undo/service-access.ts'
 interface RollbackNeeds extends DeploymentPreviewNeeds {
   /** Number of versions of each service for which the bundle is retained. */
   versionsKept: number
+  revisionsOf: (project: string) => readonly Revision[]
 }
 
 type Refusals = RollbackPreview['refusals']
@@ -60,9 +63,11 @@ export function prepareRollback(
     const preview = previewOf(needs, plan, request, { summary, target, result: deploymentOf(cancelled) })
     return { preview, outcome: { cancelled } }
   }
+  const revisions = current.project === undefined ? [] : needs.revisionsOf(current.project)
+  const worked = history.filter(({ deployment }) => !isOfFailedRevision(deployment, revisions))
   const earlier =
     generation === undefined
-      ? lastOtherVersion(current, history)
+      ? lastOtherVersion(current, worked)
       : history.find(({ deployment }) => deployment.generation === generation)?.deployment
   const target =
     earlier &&

@@ -30,6 +30,7 @@ import { checkGroup } from './volume-checks.ts'
 import { type DeployRights, limitsOf } from '../contract/rights.ts'
 import { DeployedServices, knownPlan } from './deployed-services.ts'
 import { DeployPlanner, type DeployPlannerNeeds, refuse } from './deploy-planner.ts'
+import type { Revision } from './projects/project-store.ts'
 import { prepareCommand } from './prepare-command.ts'
 import { type ServiceRemovalNeeds, removeOldBundles, removeService } from './remove-service.ts'
 import { withCurrentVariables } from './variables/inheritance.ts'
@@ -42,6 +43,7 @@ export interface StoredOrchestratorNeeds extends DeployPlannerNeeds, ServiceRemo
   backupWarnings: (service: string) => string[]
   /** Number of versions of each service for which the bundle is retained. */
   versionsKept: number
+  revisionsOf: (project: string) => readonly Revision[]
 }
 
 interface ChangeOptions {

@@ -56,14 +56,17 @@ export function noRouteTraffic(): RouteTraffic {
 /** The status of a request whose client disconnected before the response, as in nginx. */
 export const CLIENT_LEFT = 499
 
+/** Stands for every status that redirects. */
+export const REDIRECTED = 302
+
 /** How long a page's scripts have to send their first request. */
 export const FOLLOW_UP_MS = 10_000
 /** Stands for all page views of a host. */
 export const ALL_PAGES = '(all pages)'
 
 /**
- * A miss is a request that got a 4xx status, one whose client gave up waiting, or a page view that no request followed.
- * Unlike a failure, it fails no trial.
+ * A miss is a request that got a 4xx status or a redirect, one whose client gave up waiting, or a page view that no request
+ * followed. Unlike a failure, it fails no trial.
  */
 export interface MissKind {
   route: string
@@ -71,6 +74,8 @@ export interface MissKind {
   /** Set for a 404 that one of the site's own pages has asked for. A script's route has its file name. */
   resource?: 'script' | 'fetch' | undefined
   isUnfollowed?: true | undefined
+  /** Where a redirect leads: the pattern of a path, or another hostname. */
+  target?: string | undefined
 }
 
 export interface RouteMisses extends MissKind, Pick<RouteTraffic, 'failedClients'> {
@@ -84,6 +89,6 @@ export interface MissSeries extends MissKind {
   slots: RouteSlot[]
 }
 
-export function missKey({ route, status, resource }: MissKind): string {
-  return `${status} ${route} ${resource ?? ''}`
+export function missKey({ route, status, resource, target }: MissKind): string {
+  return `${status} ${route} ${resource ?? target ?? ''}`
 }

@@ -42,6 +42,7 @@ const MISS_SERIES = z.object({
   status: z.int(),
   resource: z.enum(['script', 'fetch']).optional(),
   isUnfollowed: z.literal(true).optional(),
+  target: z.string().max(300).optional(),
   slots: SLOTS,
 })
 const MISSES = z.object({ misses: z.array(MISS_SERIES).max(FAILING_ROUTES_MAX) })

@@ -1,12 +1,14 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { type MissKind, missKey, type RouteMisses } from '../contract/route-traffic.ts'
+import { type MissKind, missKey, REDIRECTED, type RouteMisses } from '../contract/route-traffic.ts'
 import { addFailedClient, clientNetwork } from '../failed-clients.ts'
 import type { GatewayRequest } from './host-headers.ts'
 import { pathPattern } from '../contract/path-pattern.ts'
+import { routeOf } from './route-counter.ts'
 
 /** Only this many of a host's misses are examined for one report, so that a flood costs next to nothing. */
 const MISSES_MAX = 200
 const ROUTES_MAX = { host: 50, all: 600 }
+const TARGET_CHARACTERS_MAX = 255
 const SCRIPT_NAME = /^[^?]*\/([\w.~-]{1,64}\.m?js)(?:\?|$)/
 /** Scanners' guesses and the files of earlier versions share these patterns with paths that exist. */
 const VAGUE_PATTERN = /^\/:id|\*/
@@ -16,12 +18,13 @@ export class MissCounter {
   readonly #hosts = new Map<string, { examined: number; routes: Map<string, RouteMisses> }>()
   #size = 0
 
-  add(host: string, request: GatewayRequest, status: number, client: string): void {
+  /** @param location of a redirect */
+  add(host: string, request: GatewayRequest, status: number, client: string, location?: string): void {
     const counts = this.#hosts.get(host) ?? { examined: 0, routes: new Map<string, RouteMisses>() }
     this.#hosts.set(host, counts)
     if (++counts.examined > MISSES_MAX) return
 
-    const miss = describeMiss(request, status)
+    const miss = location === undefined ? describeMiss(request, status) : describeRedirect(request, location)
     if (!miss) return
 
     const key = missKey(miss)
@@ -59,6 +62,18 @@ function describeMiss(request: GatewayRequest, status: number): MissKind | undef
 
   if (VAGUE_PATTERN.test(pattern)) return undefined
   return isResource ? { route, status, resource: 'fetch' } : { route, status }
+}
+
+function describeRedirect(
+  { method = 'GET', url = '/', headers }: GatewayRequest,
+  location: string,
+): MissKind | undefined {
+  const own = URL.parse(`http://${String(headers.host ?? headers[':authority'])}${url}`)
+  const next = own && URL.parse(location, own.href)
+  if (!own || !next) return undefined
+
+  const target = next.hostname === own.hostname ? pathPattern(next.pathname) : next.hostname || next.protocol
+  return { route: routeOf(method, url), status: REDIRECTED, target: target.slice(0, TARGET_CHARACTERS_MAX) }
 }
 
 function isResourceOfOwnPage(headers: IncomingHttpHeaders): boolean {

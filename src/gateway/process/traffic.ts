@@ -51,6 +51,8 @@ interface TrackedRequest {
   failure?: string
   /** Why the gateway aborted the response. */
   cut?: string
+  /** Where the response redirects. */
+  location?: string | undefined
 }
 
 /** The destination of a response: an HTTP response object or a WebSocket's socket. */
@@ -62,6 +64,8 @@ export class Traffic {
   readonly routes = new RouteCounter()
   readonly clients = new ClientCounter()
   readonly #misses = new MissCounter()
+  /** They are common, and must not use up the limits of the other misses. */
+  readonly #redirects = new MissCounter()
   readonly #followUps = new FollowUpCounter()
   readonly #clock: Clock
   readonly #log: RequestLog
@@ -84,6 +88,7 @@ export class Traffic {
       const hasResponse = visit.answeredMs !== undefined && visit.cut === undefined
       const status = hasResponse ? response.statusCode : CLIENT_LEFT
       visit.isPaused ||= isPausedByApp(visit, status, response)
+      if (status >= 300 && status < 400) visit.location = response.getHeader('location')?.toString()
       this.waitTimes.ended(visit, status, visit.answeredMs ?? this.#clock.nowMs())
       this.#end(visit, request, { status, receivedBytes: visit.body?.bytes ?? 0 })
     })
@@ -166,7 +171,7 @@ export class Traffic {
 
   /** Returns and resets the misses of each host. */
   takeMisses(): [host: string, misses: RouteMisses[]][] {
-    return [...this.#misses.take(), ...this.#followUps.take(this.#clock.nowMs())]
+    return [...this.#misses.take(), ...this.#followUps.take(this.#clock.nowMs()), ...this.#redirects.take()]
   }
 
   #begin(host: Host, request: GatewayRequest, response: ResponseTarget, client: string): TrackedRequest {
@@ -214,7 +219,7 @@ export class Traffic {
     else if (status >= 400 && status < 500) route.clientErrors++
     if (status < 400 && !hasFailed) route.successes++
     else if (isMiss(visit, status, durationMs)) this.#misses.add(host, request, status, client)
-    if (nodeId !== undefined && !visit.isBucket) this.#followUps.ended(visit, request, status, this.#clock.nowMs())
+    if (nodeId !== undefined && !visit.isBucket) this.#compareLater(visit, request, status)
     // One client can overload an app, so timeouts and the gateway's refusals are attributed to nobody.
     const network = isError && (failure === undefined || status <= ABORTED) && clientNetwork(client)
     if (network) addFailedClient(route, network, 1)
@@ -227,6 +232,13 @@ export class Traffic {
       header === undefined ? undefined : { header, isOfClient: header === request.headers.traceparent, beganMs }
     const common = { host, client, userAgent, service, nodeId, trace, reason: visit.cut ?? failure }
     if (!this.#log.write({ ...common, method, url, status, durationMs, hasFailed })) traffic.unlogged++
+  }
+
+  /** Counts the responses with a good status that a trial compares. */
+  #compareLater(visit: TrackedRequest, request: GatewayRequest, status: number): void {
+    const { host, client, location } = visit
+    this.#followUps.ended(visit, request, status, this.#clock.nowMs())
+    if (location !== undefined) this.#redirects.add(host, request, status, client, location)
   }
 
   /** Notes how a request ended. @returns whether its client is one of several in a row that gave up waiting */

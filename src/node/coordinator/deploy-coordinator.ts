@@ -310,6 +310,7 @@ export function createDeployCoordinator(
     lastBackupOf,
     releaseBackups: (service, isPruned): Promise<void> => serviceBackups.release(service, isPruned),
     versionsKept,
+    revisionsOf: (project) => records.revisions(project),
   })
   const secretValue = (name: string): string | undefined => {
     const version = secretStore.version(name)

@@ -1,6 +1,7 @@
 import { isoTime } from '../../base/time.ts'
-import type { AlertWire, SilenceWire } from '../contract/alert-schemas.ts'
+import type { AlertsWire, AlertWire, SilenceWire } from '../contract/alert-schemas.ts'
 import { partsOf } from '../contract/problem-parts.ts'
+import type { ProblemPeriod } from '../problems/problem-history.ts'
 import type { Alert } from './alert.ts'
 import { isFlapping } from './alert-machine.ts'
 import { type ActiveSilence, type Silence, silencesOf } from './silence.ts'
@@ -54,6 +55,15 @@ export function alertWire(alert: Alert, silences: readonly ActiveSilence[], nowM
     }),
     ...(silencedMs > 0 && { silenced_until: isoTime(silencedMs) }),
   }
+}
+
+/** Returns the problems that have ended, the latest first. */
+export function pastProblemsWire(periods: readonly ProblemPeriod[]): NonNullable<AlertsWire['past_problems']> {
+  return periods
+    .flatMap(({ sinceMs, untilMs, seenThrough: _seenThrough, ...facts }) =>
+      untilMs === undefined ? [] : { ...facts, since: isoTime(sinceMs), until: isoTime(untilMs) },
+    )
+    .sort((a, b) => b.until.localeCompare(a.until))
 }
 
 /** Converts a silence to its API representation. */

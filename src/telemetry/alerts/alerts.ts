@@ -23,7 +23,7 @@ import type { Alert, AlertNotice, Condition, EffectChange } from './alert.ts'
 import { AlertMachine } from './alert-machine.ts'
 import { alertMessage, type AlertMessage, type AlertOrigin } from './alert-message.ts'
 import { attempt, Outbox } from './outbox.ts'
-import { alertWire, firingFirst, silenceWire } from './alert-wire.ts'
+import { alertWire, firingFirst, pastProblemsWire, silenceWire } from './alert-wire.ts'
 import type { Problem } from '../contract/problem.ts'
 import type { ClusterProblems } from '../problems/cluster-problems.ts'
 import type { ExternalHosts } from '../../base/net/external-hosts.ts'
@@ -129,7 +129,11 @@ export class ClusterAlerts implements AlertsApi, Component {
       .map((alert) => alertWire(alert, active, nowMs))
     const silences = this.#silences.held(nowMs).map(silenceWire)
     const targets = this.#outbox.targets()
-    if (!audience) return { alerts, silences, targets }
+    if (!audience) {
+      const past = pastProblemsWire(this.#problems.history())
+      return { alerts, silences, targets, ...(past.length > 0 && { past_problems: past }) }
+    }
+
     return audience.hide({
       alerts,
       silences: silences.filter(({ service, alert_id: id }) =>
@@ -248,7 +252,8 @@ export class ClusterAlerts implements AlertsApi, Component {
       this.#silences.active(nowMs),
       disproved,
     )
-    if (!isChanged && !hasNewAbsences) return
+    const hasNewHistory = this.#problems.takeHistoryChange()
+    if (!isChanged && !hasNewAbsences && !hasNewHistory) return
     this.#notifyListeners()
     for (const notice of notices) this.#record(notice)
     // If the write fails, the in-memory state is still correct and is written again on the next change.
@@ -285,7 +290,7 @@ export class ClusterAlerts implements AlertsApi, Component {
       .then(() =>
         transactSteps(store, [
           ...steps,
-          { operations: [{ type: 'put', key: STATE, value: jsonValue(fired) }, this.#problems.toStore()] },
+          { operations: [{ type: 'put', key: STATE, value: jsonValue(fired) }, ...this.#problems.toStore()] },
         ]),
       )
       .finally(send)

@@ -132,6 +132,16 @@ export const ALERTS = z.object({
     z.array(ALERT),
     'Firing alerts in order of severity, followed by resolved alerts from newest to oldest',
   ),
+  past_problems: describe(
+    z
+      .array(
+        ALERT.pick({ id: true, severity: true, title: true, service: true, node_id: true, since: true }).extend({
+          until: z.iso.datetime(),
+        }),
+      )
+      .optional(),
+    'The last 100 problems that have ended within a day, even if too brief for an alert. The latest is first. Members of projects get none',
+  ),
   silences: z.array(SILENCE),
   targets: describe(z.array(ALERT_TARGET), 'Notification targets'),
   hides_targets: describe(z.literal(true).optional(), 'Set for a member, who sees only the targets of their projects'),

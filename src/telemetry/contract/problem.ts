@@ -155,6 +155,8 @@ export interface Finding extends Omit<Problem, 'subject' | 'impact' | 'remedy' |
   /** Replaces the cause's usual remedy. The text up to its first `p2p` command is the next step, so the best step goes first. */
   remedy?: string | undefined
   sinceMs?: number | undefined
+  /** The service without which the problem cannot be seen, such as the database that holds some tasks. */
+  seenThrough?: string | undefined
   /** Set if the problem is about one route of its host. */
   route?: string | undefined
   /** IDs of the problems that would explain this one. */

@@ -22,6 +22,7 @@ import { serviceAdvisories } from './image-advisories.ts'
 import { isErrorLine } from './logged-errors.ts'
 import { MemoryShortages } from './memory-shortages.ts'
 import { type ExampleFinder, ProblemTracker } from './problem-list.ts'
+import type { ProblemPeriod } from './problem-history.ts'
 import { RecentHangs } from './recent-hangs.ts'
 import { ServiceErrors } from './service-errors.ts'
 import { deploymentProblems, withExplanation, withLeaseRemedy } from './service-problems.ts'
@@ -50,6 +51,7 @@ export interface ClusterProblemsNeeds {
 }
 
 const NODES = 'alerts/nodes'
+const HISTORY = 'alerts/history'
 /** Log lines that are already this old when they arrive are not counted. */
 const LATE_MS = 300_000
 const EARLIER_EXITS_MAX = 500
@@ -109,6 +111,7 @@ export class ClusterProblems implements ProblemSource {
 
   async load(): Promise<void> {
     this.#absent = new AbsentNodes((await getJson<Record<NodeId, number>>(this.#needs.store, NODES)) ?? {})
+    this.#tracker.history.load((await getJson<ProblemPeriod[]>(this.#needs.store, HISTORY)) ?? [])
 
     // Every coordinator stores the log, so a new leader knows the earlier crashes. It must also start if its log is damaged.
     const { logs, clock } = this.#needs
@@ -137,9 +140,22 @@ export class ClusterProblems implements ProblemSource {
     return this.#absent.update(membership.members(), { drained, isRevoked }, clock.wallMs())
   }
 
-  /** Returns a store operation that saves the state needed after a restart. */
-  toStore(): StoreWrite {
-    return { type: 'put', key: NODES, value: jsonValue(this.#absent.toStore()) }
+  /** @returns whether a problem has begun or ended since the last call, which changes {@link toStore} */
+  takeHistoryChange(): boolean {
+    return this.#tracker.history.takeChange()
+  }
+
+  /** Returns the problems of the last day, oldest first. */
+  history(): readonly ProblemPeriod[] {
+    return this.#tracker.history.periods
+  }
+
+  /** Returns the store operations that save the state needed after a restart. */
+  toStore(): StoreWrite[] {
+    return [
+      { type: 'put', key: NODES, value: jsonValue(this.#absent.toStore()) },
+      { type: 'put', key: HISTORY, value: jsonValue(this.history()) },
+    ]
   }
 
   /** Counts a cluster log line of level `WARNING` or above. */
@@ -253,10 +269,11 @@ export class ClusterProblems implements ProblemSource {
     })
     this.#ofPreviews = new Set(all.flatMap((finding) => (finding.is_of_preview ? finding.id : [])))
     return this.#tracker.update(
-      all.map((finding) =>
-        withMachineEffect(this.#withChangeRemedy(withFolderRemedy(finding, members, deployed)), members, deployed),
-      ),
+      all
+        .map((finding) => this.#withChangeRemedy(withFolderRemedy(finding, members, deployed)))
+        .map((finding) => withMachineEffect(this.#serviceErrors.withException(finding, nowMs), members, deployed)),
       nowMs,
+      (service) => isServing(deployed.get(service)),
     )
   }
 
@@ -278,6 +295,10 @@ function withFolderRemedy(
   const nodeIds = nodesThatRan(service, members)
   if (nodeIds.length === 0) return finding
   return { ...finding, remedy: folderRemedy(cause, service, nodeId ?? (nodeIds.length === 1 ? nodeIds[0] : undefined)) }
+}
+
+function isServing(status: DeployedService | undefined): boolean {
+  return !status || (status.healthy !== 0 && !status.hold && !status.deployment.isStopped)
 }
 
 /** While the replacement of a lost instance starts, its service has no problem that could link the site's outage to the node. */

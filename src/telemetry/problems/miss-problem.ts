@@ -8,6 +8,7 @@ import {
   type RouteSlot,
 } from '../../gateway/contract/route-traffic.ts'
 import type { Finding } from '../contract/problem.ts'
+import { totalOf } from '../metrics/recent-requests.ts'
 import { oddsOfRecovery, shareOf } from './comparison.ts'
 import {
   type Circumstances,
@@ -23,8 +24,8 @@ import {
 } from './regression.ts'
 
 /*
- * Decides whether a revision has left routes hanging, refusing requests or missing, or pages blank. None of that fails
- * its trial: clients can cause it at will, and a login, a removed route or a page without scripts may be intended.
+ * Decides whether a revision has left routes hanging, refusing requests, redirecting elsewhere or missing, or pages blank.
+ * None of that fails its trial: clients can cause it at will, and a login, a removed route or a page without scripts may be intended.
  */
 
 const CLIENTS_MIN = 3
@@ -78,6 +79,7 @@ export function missProblem(host: string, misses: readonly Miss[]): Finding | un
       evidence,
     }
 
+  const action = worst.target === undefined ? `returns ${status}` : `redirects to ${worst.target}`
   const words = worst.isUnfollowed
     ? {
         id: `blank/${host}`,
@@ -87,8 +89,8 @@ export function missProblem(host: string, misses: readonly Miss[]): Finding | un
       }
     : {
         id: `refusing/${host}`,
-        title: `${route} now returns ${status} on ${host}`,
-        brief: `now returns ${status} for ${route}`,
+        title: `${route} now ${action} on ${host}`,
+        brief: `now ${action} for ${route}`,
       }
   return {
     ...common,
@@ -107,7 +109,7 @@ function rankOf({ route, status, isUnfollowed }: MissKind): number {
 }
 
 function regressionOf(
-  { slots, status, resource, isUnfollowed }: MissSeries,
+  { slots, status, resource, isUnfollowed, target }: MissSeries,
   circumstances: Circumstances,
 ): Regression | undefined {
   // A broken script fails from the start. If visitors stop clicking on later, the cause is elsewhere.
@@ -119,6 +121,8 @@ function regressionOf(
   // Visitors of a broken revision retry, so a return from it looks as if fewer requests followed each page.
   if (isUnfollowed && revision.isReturn) return undefined
 
+  if (target !== undefined && (revision.isReturn || wasUsual(slots, regression, circumstances))) return undefined
+
   // Nobody intends a route to hang, so that problem outlasts the trial.
   const judgedMs = status === CLIENT_LEFT ? regression.sinceMs : circumstances.nowMs
   if (judgedMs > revision.endedAtMs + TRIAL_MS) return undefined
@@ -128,6 +132,15 @@ function regressionOf(
 
   const ignored = resource || isTotal(regression) ? CLIENTS_MIN - 1 : SUSPECT_CLIENTS_MAX
   return oddsAmongOthers(slots, regression, ignored) >= ODDS.weak ? regression : undefined
+}
+
+/** Whether a route redirected there before an earlier change, as when a fix lets visitors sign in again. */
+function wasUsual(slots: readonly RouteSlot[], regression: Regression, { changes }: Circumstances): boolean {
+  return changes
+    .filter(({ endedAtMs }) => endedAtMs < regression.change.startedAtMs)
+    .some(
+      ({ startedAtMs }) => shareOf(totalOf(slots.filter(({ toMs }) => toMs <= startedAtMs))) >= shareOf(regression) / 2,
+    )
 }
 
 /** Older counts are too coarse to show again when a route began to hang. */
@@ -172,7 +185,8 @@ function repeatingClients(slots: readonly RouteSlot[]): number {
   return [...Map.groupBy(visits, ([client]) => client).values()].filter(({ length }) => length > 1).length
 }
 
-function symptomOf({ route, status, resource, isUnfollowed }: MissKind): string {
+function symptomOf({ route, status, resource, isUnfollowed, target }: MissKind): string {
+  if (target !== undefined) return `${route} redirects to ${target}, which it rarely or never did before`
   if (isUnfollowed)
     return `browsers load ${route === ALL_PAGES ? 'its pages' : route}, but no longer send the requests that used to follow`
   if (status === CLIENT_LEFT) return `clients give up waiting for ${route}, which used to respond promptly`

@@ -8,6 +8,7 @@ import {
   type ProblemList,
 } from '../contract/problem.ts'
 import { textsOf } from './finding-text.ts'
+import { ProblemHistory, type ProblemPeriod } from './problem-history.ts'
 
 /** A transient problem is informational until it has lasted this long. */
 const TRANSIENT_MS = 10_000
@@ -18,6 +19,7 @@ export type ExampleFinder = (finding: Finding) => string | undefined
 
 /** Turns findings into the ranked and grouped list, and remembers when each problem began. */
 export class ProblemTracker {
+  readonly history = new ProblemHistory()
   readonly #exampleOf: ExampleFinder
   #since = new Map<string, number>()
 
@@ -26,9 +28,9 @@ export class ProblemTracker {
   }
 
   /** @param findings all current problems; of several with the same ID, the first counts. Any other problem is considered resolved. */
-  update(findings: readonly Finding[], nowMs: number): ProblemList {
+  update(findings: readonly Finding[], nowMs: number, isRunning = (_service: string) => true): ProblemList {
     const found = new Map(findings.toReversed().map((finding) => [finding.id, finding]))
-    this.#since = new Map([...found].map(([id, { sinceMs }]) => [id, sinceMs ?? this.#since.get(id) ?? nowMs]))
+    this.#since = new Map([...found].map(([id, finding]) => [id, this.#startOf(finding, nowMs)]))
     const sinceOf = (id: string): number => this.#since.get(id) as number
     const severityOf = ({ id, severity, isTransient }: Finding): Problem['severity'] =>
       isTransient && nowMs - sinceOf(id) < TRANSIENT_MS ? 'info' : severity
@@ -41,6 +43,7 @@ export class ProblemTracker {
         effects: _effects,
         reason: _reason,
         route: _route,
+        seenThrough: _seenThrough,
         evidence: _evidence,
         causedBy,
         ...facts
@@ -60,8 +63,25 @@ export class ProblemTracker {
       }
     })
     all.sort(worstFirst)
+
+    const periods = all.filter(isRemembered).map(({ id, title, severity, service, node_id: nodeId }): ProblemPeriod => {
+      const { seenThrough } = found.get(id) as Finding
+      return { id, title, severity, service, node_id: nodeId, seenThrough, sinceMs: sinceOf(id) }
+    })
+    this.history.update(periods, nowMs, isRunning)
     return { all, groups: groupsOf(all, found), effects: effectsOf(all, found) }
   }
+
+  #startOf({ id, sinceMs, service }: Finding, nowMs: number): number {
+    // Membership knows exactly when a node was lost. What is counted for a service begins again with a restart.
+    if (sinceMs !== undefined && service === undefined) return sinceMs
+    return Math.min(sinceMs ?? this.#since.get(id) ?? nowMs, this.history.startOf(id, nowMs) ?? Infinity)
+  }
+}
+
+/** A suspect node either recovers or is declared dead within seconds. */
+function isRemembered({ severity, cause, is_of_preview: isOfPreview }: Problem): boolean {
+  return severity !== 'info' && cause !== 'node-suspect' && !isOfPreview
 }
 
 /** A shared problem also affects the services whose problems it explains, directly or not. */
@@ -106,8 +126,11 @@ export function mainProblem(ranked: readonly Problem[]): Problem | undefined {
 function groupsOf(ranked: readonly Problem[], findings: ReadonlyMap<string, Finding>): ProblemGroup[] {
   const listed = new Map(ranked.filter(({ severity }) => severity !== 'info').map((one) => [one.id, one]))
   // Explanations only lead from logs and hosts to services and gateways, and from those to nodes, so there are no cycles.
-  const keyOf = ({ id, service, caused_by: cause }: Problem): string =>
-    cause !== undefined ? keyOf(listed.get(cause) as Problem) : service === undefined ? id : `service/${service}`
+  const keyOf = ({ id, service, cause, caused_by: explanation }: Problem): string => {
+    if (explanation !== undefined) return keyOf(listed.get(explanation) as Problem)
+    // Dead letters need a step of their own, even once the service's other problems are solved.
+    return service === undefined ? id : `${cause === 'tasks-dead-lettered' ? 'tasks' : 'service'}/${service}`
+  }
   return [...Map.groupBy(listed.values(), keyOf).values()]
     .map((members): ProblemGroup => {
       const main = mainProblem(members) as Problem

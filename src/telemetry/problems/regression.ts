@@ -26,6 +26,12 @@ export const SUSPECT_CLIENTS_MAX = 5
 /** It takes this many successes to know their usual rate. */
 const KNOWN_SUCCESSES_MIN = 20
 const CLUSTER_SIZE_MAX = 8
+/** Without strong evidence, it takes this much to fail a revision. Less may be a visitor's retries on a quiet route. */
+const EVERYONE = { shareMin: 0.95, failuresMin: 10 }
+/** After an undo or a fix, a problem ends within this time unless so many requests fail again. */
+const AFTER_FIX = { waitMs: 20_000, failuresMin: 3 }
+/** Counts arrive late, so those of a revision begin this long after its deploy. */
+export const OWN_COUNTS_AFTER_MS = 2 * SLOT_MS
 
 export interface Circumstances {
   nowMs: number
@@ -96,7 +102,7 @@ export function lastingRegression(
   const failed = all.filter(({ failures }) => failures > 0)
   if (!failed[0]) return undefined
 
-  const { withdrawnAtMs = Infinity } = revision
+  const { withdrawnAtMs = Infinity, lastFixAtMs = Infinity } = revision
   const own = all.filter(({ fromMs }) => fromMs < withdrawnAtMs)
   const share = shareOf(totalOf(own.length > 0 ? own : all))
   const earlier = slots.filter(({ toMs }) => toMs <= change.startedAtMs)
@@ -105,10 +111,11 @@ export function lastingRegression(
   if (oddsOfRecovery(all, share, shareBefore) >= RECOVERY_ODDS.certain) return undefined
 
   // An undo or a fix is expected to help, so it takes less to believe that it has.
-  const afterwards = all.filter(({ fromMs }) => fromMs >= withdrawnAtMs + SLOT_MS)
+  const afterwards = all.filter(({ fromMs }) => fromMs >= lastFixAtMs + SLOT_MS)
   const seemsFixed =
-    nowMs - withdrawnAtMs > MINUTE_MS || oddsOfRecovery(afterwards, share, shareBefore) >= RECOVERY_ODDS.likely
-  if (seemsFixed && totalOf(afterwards).failures === 0) return undefined
+    nowMs - lastFixAtMs > AFTER_FIX.waitMs || oddsOfRecovery(afterwards, share, shareBefore) >= RECOVERY_ODDS.likely
+  const remaining = totalOf(afterwards)
+  if (seemsFixed && (remaining.failures < AFTER_FIX.failuresMin || shareOf(remaining) < share / 2)) return undefined
 
   const times = { sinceMs: failed[0].fromMs, lastMs: (failed.at(-1) as RouteSlot).toMs }
   const earlierCounts = { shareBefore, before: { ...before, spanMs: 0 } }
@@ -121,6 +128,24 @@ export function lastingRegression(
  */
 export function hasStoppedSucceeding(regression: Comparison): boolean {
   return isTotal(regression) && isStop(expectedSuccessesOf(regression), successesOf(regression))
+}
+
+/** Whether nearly every request has failed, unless that is only because a flood of failures hides the usual successes. */
+export function hasFailedEveryone(regression: Comparison): boolean {
+  const successes = successesOf(regression)
+  const othersSucceed = successes >= STOPPED.expectedMin && !isStop(expectedSuccessesOf(regression), successes)
+  return shareOf(regression) >= EVERYONE.shareMin && regression.failures >= EVERYONE.failuresMin && !othersSucceed
+}
+
+/** Returns the counts of a route in the trial of a later revision, if that has left nearly all of its requests failing. */
+export function failuresUnder(
+  slots: readonly RouteSlot[],
+  { endedAtMs }: TrialRevision,
+  outageMs: number,
+): RequestCounts | undefined {
+  const sinceMs = Math.max(endedAtMs + OWN_COUNTS_AFTER_MS, outageMs)
+  const counts = totalOf(slots.filter(({ fromMs }) => fromMs >= sinceMs && fromMs < endedAtMs + TRIAL_MS))
+  return counts.failures >= FAILURES_MIN && isTotal(counts) ? counts : undefined
 }
 
 /** Returns how many successes there would have been at the earlier rate, or 0 if that is unknown. */

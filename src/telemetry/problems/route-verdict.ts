@@ -13,6 +13,7 @@ import {
   lastingRegression,
   ODDS,
   oddsAmongOthers,
+  OWN_COUNTS_AFTER_MS,
   PARTIAL_FAILURES_MIN,
   type Regression,
   type Strength,
@@ -102,7 +103,10 @@ function failureWithoutBlame(
 ): RouteVerdict | undefined {
   const { requests, failures } = totalOf(slots)
   const failuresMin = route === 'GET /' ? 3 : requests > failures ? FAILURES_MIN : UNKNOWN_ROUTE_FAILURES_MIN
-  const explainedMs = Math.max(outageMs, changes.at(-1)?.endedAtMs ?? 0)
+  const changedMs = changes.at(-1)?.endedAtMs ?? 0
+  // The last failures from before a fix or a rollback are reported after it.
+  const wasFailing = (slots.findLast(({ toMs }) => toMs <= changedMs)?.failures ?? 0) > 0
+  const explainedMs = Math.max(outageMs, changedMs + (wasFailing ? OWN_COUNTS_AFTER_MS : 0))
   const recent = slots.filter(({ toMs }) => toMs > explainedMs && nowMs - toMs < RECENT_MS)
 
   for (const [index, first] of recent.entries()) {

@@ -5,6 +5,7 @@ import type { Finding } from '../contract/problem.ts'
 import type { DeployedService } from '../timeline/deployment-events.ts'
 import { remedyOfExit } from './causes.ts'
 import { haveStopped, quoteError } from './logged-errors.ts'
+import { exceptionOf } from './new-error.ts'
 
 /** The errors of the recent minutes are compared with those of the hour before. */
 const NOW_MINUTES = 5
@@ -59,6 +60,21 @@ export class ServiceErrors {
     const firstMinute = Math.floor(nowMs / MINUTE_MS) - NOW_MINUTES + 1
     for (const { minutes } of this.#services.values())
       for (const minute of minutes.keys()) if (minute < firstMinute) minutes.delete(minute)
+  }
+
+  /** Adds the latest exception of a service to a problem that only counts its failed calls or tasks. */
+  withException(finding: Finding, nowMs: number): Finding {
+    const { cause, service = '', reason, evidence = [] } = finding
+    const last = this.#services.get(service)?.last
+    const isCurrent =
+      cause === 'tasks-dead-lettered' ||
+      (cause === 'calls-failing' && nowMs - (last?.timeMs ?? 0) < NOW_MINUTES * MINUTE_MS)
+    if (!last || !isCurrent || reason !== undefined) return finding
+
+    return {
+      ...finding,
+      evidence: [...evidence, `The latest error of ${service}: ${exceptionOf(last) ?? quoteError(last)}`],
+    }
   }
 
   findings(nowMs: number, { deployed, isWorker }: ErrorSubjects): Finding[] {

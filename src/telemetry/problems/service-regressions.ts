@@ -23,7 +23,7 @@ import {
   type Strength,
   type TrialEvidence,
 } from './regression.ts'
-import { alternativeText, sentence, TOO_WEAK } from './wording.ts'
+import { alternativeText, loggedText, sentence, TOO_WEAK } from './wording.ts'
 
 /** Errors in fewer intervals may be the retries of a single job. */
 const ERROR_INTERVALS_MIN = 8
@@ -188,7 +188,7 @@ export class ServiceRegressions {
     if (!revision?.failure || this.#recovered.has(revision.failure)) return undefined
 
     const lasting = lastingRegression(slots, revision, clock.wallMs())
-    if (!lasting) this.#recovered.add(revision.failure)
+    if (!lasting && slots.at(-1)?.failures === 0) this.#recovered.add(revision.failure)
     return lasting
   }
 
@@ -197,8 +197,15 @@ export class ServiceRegressions {
     const { change, alternative, sinceMs } = regression
     const range = { sinceMs, untilMs: change.startedAtMs, path: method ?? '/' }
     const error = await findNewError(this.#needs.logs, [service], range).catch(() => undefined)
-    const evidence = [...(error === undefined ? [] : [`The app logged: ${error}`]), ...alternativeText(alternative)]
-    const common = { service, brief, detail: detailOf(suspect), remedy: change.remedy, sinceMs }
+    const evidence = alternativeText(alternative)
+    const common = {
+      service,
+      brief,
+      detail: detailOf(suspect),
+      reason: loggedText(error),
+      remedy: change.remedy,
+      sinceMs,
+    }
 
     const { revision } = change
     if (revision && hasFailedBy(revision, service, method))

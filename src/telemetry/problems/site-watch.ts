@@ -5,7 +5,7 @@ import { adviceFor, pageFailure } from '../../base/services/pages.ts'
 import type { Clock, Timer } from '../../base/time.ts'
 import type { DeploymentStatus } from '../../deploy/contract/deployment.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
-import { TRIAL_MS, type TrialFailure, type TrialRevision } from '../../deploy/contract/trial.ts'
+import { type SiteFailure, TRIAL_MS, type TrialFailure, type TrialRevision } from '../../deploy/contract/trial.ts'
 import type { MissSeries, RouteSlot } from '../../gateway/contract/route-traffic.ts'
 import type { SlowRoute } from '../../gateway/contract/slow-routes.ts'
 import type { LogReader } from '../contract/log-line.ts'
@@ -15,10 +15,10 @@ import type { HostFacts } from './host-problems.ts'
 import { findMisses, type Miss, missProblem } from './miss-problem.ts'
 import { findNewError } from './new-error.ts'
 import { neededBy, RecentChanges } from './recent-changes.ts'
-import { countsText, type TrialEvidence } from './regression.ts'
+import { countsText, failuresUnder, hasFailedEveryone, type TrialEvidence } from './regression.ts'
 import { judgeRoute, type RouteVerdict } from './route-verdict.ts'
 import { SlowHosts, type SlowHostsNeeds, type SlowSite, type SlowVerdict } from './slow-hosts.ts'
-import { alternativeText, sentence, TOO_WEAK } from './wording.ts'
+import { alternativeText, loggedText, sentence, TOO_WEAK } from './wording.ts'
 
 const POLL_MS = 3_000
 /** Hosts whose routes are examined in one round. The others get their turn in the next. */
@@ -52,7 +52,14 @@ interface FailingRoute {
   slots: readonly RouteSlot[]
 }
 
+/** A revision under which a route fails for nearly everyone. */
+export interface FailingRevision extends Pick<TrialEvidence, 'sinceMs' | 'behind'> {
+  revision: TrialRevision
+  failure: Omit<SiteFailure, 'atMs'>
+}
+
 interface FailingHost {
+  failingRevisions: FailingRevision[]
   verdicts: ReadonlyMap<string, RouteVerdict>
   regressions: TrialEvidence[]
   finding: Finding
@@ -129,6 +136,10 @@ export class SiteWatch implements Component {
 
   regressions(): TrialEvidence[] {
     return [...this.#failing.values()].flatMap(({ regressions }) => regressions)
+  }
+
+  failingRevisions(): FailingRevision[] {
+    return [...this.#failing.values()].flatMap(({ failingRevisions }) => failingRevisions)
   }
 
   hostsOf(services: readonly string[]): string[] {
@@ -269,11 +280,31 @@ export class SiteWatch implements Component {
       return [{ host, route, service, behind, title, detail: paragraph, change, sinceMs, strength }]
     })
 
+    const latest = revisions.find(({ hasSucceeded }) => hasSucceeded)
+    const isSettled = revisions.every(({ endedAtMs }) => endedAtMs < Infinity)
+    const failingRevisions = verdicts.flatMap(([route, verdict]): FailingRevision[] => {
+      const regression = verdict.blame?.regression
+      const blamed = regression?.change.revision
+      if (!regression || !blamed || !hasFailedEveryone(regression)) return []
+
+      const failure = { service, host, route, ...routeTexts(host, route, verdict) }
+      const common = { behind, sinceMs: regression.sinceMs }
+      const own = { ...common, revision: blamed, failure: { ...failure, isNew: true as const } }
+      if (!latest || latest.number === blamed.number || !isSettled) return [own]
+
+      const counts = failuresUnder(routes.get(route) ?? [], latest, circumstances.outageMs)
+      if (!counts) return [own]
+
+      const detail = `It has been failing since ${blamed.label}, and ${counts.failures} of ${counts.requests} requests failed after this one.`
+      return [own, { ...common, revision: latest, failure: { ...failure, detail } }]
+    })
+
     const [route, { blame, sinceMs }] = verdicts[0]
     const range = { sinceMs: sinceMs - POLL_MS, untilMs: blame?.regression.change.startedAtMs ?? sinceMs - POLL_MS }
     const apps = own.filter((name) => !statuses.get(name)?.deployment.database)
     const error = await findNewError(this.#needs.logs, apps, { ...range, path: route.replace(/^\S+ /, '') })
-    return { verdicts: new Map(verdicts), regressions, finding: routeProblem(host, status, verdicts, error) }
+    const finding = routeProblem(host, status, verdicts, error)
+    return { verdicts: new Map(verdicts), regressions, failingRevisions, finding }
   }
 }
 
@@ -372,7 +403,7 @@ function routeProblem(
   const isDown = verdicts.some(([each, verdict]) => each === 'GET /' && verdict.failures >= verdict.requests / 2)
   const advice = error === undefined ? silentWriteAdvice(route, status) : adviceFor(error, status.pages?.hints ?? [])
   const evidence = [
-    error === undefined ? 'The app logged no error' : `The app logged: ${error}`,
+    error === undefined ? 'The app logged no error' : [],
     others.length > 0 ? `Also failing: ${others.join(', ')}` : [],
     alternativeText(alternative),
     worst.isOneClient ? 'The failures of one client may explain that' : [],
@@ -386,6 +417,7 @@ function routeProblem(
     route,
     severity: isDown || (change && (!isWeak || shareOf(worst) >= SERIOUS_SHARE)) ? 'error' : 'warning',
     impact: isDown ? 'site-down' : 'site-degraded',
+    reason: loggedText(error),
     evidence: evidence.flat(),
     remedy: [advice, change?.remedy].filter(Boolean).join('. ') || undefined,
     sinceMs: worst.sinceMs,

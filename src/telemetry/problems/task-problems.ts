@@ -47,6 +47,7 @@ function deadLetters(nodeId: NodeId, { service, database, dead_lettered: count }
       severity: 'error',
       title: `${tasksText(count)} for ${service} ${count === 1 ? 'is' : 'are'} dead-lettered ${database ? `in ${database}` : `on ${nodeId}`}`,
       detail: 'Dead-lettered tasks have failed and are not retried automatically.',
+      seenThrough: database,
       node_id: nodeId,
       service,
     },

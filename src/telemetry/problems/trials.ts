@@ -16,7 +16,7 @@ import { judgeCrashes, mayBeProvoked } from './crash-verdict.ts'
 import { neededBy } from './recent-changes.ts'
 import type { TrialEvidence } from './regression.ts'
 import { ServiceRegressions, type ServiceRegressionsNeeds, type WatchedProject } from './service-regressions.ts'
-import type { SiteWatch } from './site-watch.ts'
+import type { FailingRevision, SiteWatch } from './site-watch.ts'
 import { type OutlookNeeds, outlookOf } from './suspicion.ts'
 import { alternativeText, sentence } from './wording.ts'
 
@@ -28,7 +28,7 @@ const ONE_CLIENT = 'one client may have caused the failures'
 export interface TrialsNeeds extends OutlookNeeds, Pick<ServiceRegressionsNeeds, 'logs'> {
   clock: Pick<Clock, 'wallMs'>
   log: Logger
-  sites: Pick<SiteWatch, 'changes' | 'regressions' | 'hostsOf' | 'failingRoutesOf'>
+  sites: Pick<SiteWatch, 'changes' | 'regressions' | 'failingRevisions' | 'hostsOf' | 'failingRoutesOf'>
   trials: ProjectTrials
   /** Starts the revision that undoes another. @throws {DeployError} P2P_DEPLOY_BUSY, or why it cannot */
   undo(project: string, revision: number): Promise<void>
@@ -73,6 +73,7 @@ export class Trials implements TrialOutlooks {
     if (!sites.changes.knowsOutages) return
 
     for (const regression of sites.regressions()) await this.#record(this.#evidenceOf(regression))
+    for (const failing of sites.failingRevisions()) await this.#recordSiteFailure(failing)
 
     for (const [project, services] of this.#projects) {
       // Crashes at the end of a trial are judged a little after it.
@@ -134,7 +135,7 @@ export class Trials implements TrialOutlooks {
   #evidenceOf({ change, sinceMs, behind, strength, ...facts }: TrialEvidence): Evidence | undefined {
     const { revision } = change
     if (!revision || strength === 'weak') return undefined
-    if (behind.some((service) => sinceMs < (this.#excusedUntilMs.get(service) ?? 0))) return undefined
+    if (this.#isExcused(behind, sinceMs)) return undefined
 
     // A client that crashes a service makes everyone's requests fail.
     const crashes = behind.flatMap((service) => this.#needs.crashesOf(service))
@@ -144,6 +145,23 @@ export class Trials implements TrialOutlooks {
       revision,
       mayBeOneClient: strength !== 'confirmed' || (hasCrashed && this.#isReachable(revision.project)),
     }
+  }
+
+  #isExcused(services: readonly string[], sinceMs: number): boolean {
+    return services.some((service) => sinceMs < (this.#excusedUntilMs.get(service) ?? 0))
+  }
+
+  async #recordSiteFailure({
+    revision: { project, number },
+    failure,
+    behind,
+    sinceMs,
+  }: FailingRevision): Promise<void> {
+    const { trials, clock } = this.#needs
+    const revision = trials.revisions(project).find((each) => each.number === number)
+    if (!revision || revision.failure || revision.hasSiteFailure || this.#isExcused(behind, sinceMs)) return
+
+    await trials.recordSiteFailure(project, number, { ...failure, atMs: clock.wallMs() })
   }
 
   async #crashEvidence(project: string, status: DeploymentStatus): Promise<Evidence | undefined> {
@@ -206,7 +224,6 @@ export class Trials implements TrialOutlooks {
 
     const decision = undoDecision(revision, mayBeOneClient)
     const failure: TrialFailure = { ...facts, ...decision, atMs, detail: cutText(detail, TEXT_CHARACTERS_MAX) }
-    if (mayBeOneClient && facts.host !== undefined) failure.isUnconfirmed = true
     await trials.record(project, number, failure)
     log.warning('A revision failed its trial', { project, revision: number, reason: facts.title })
   }

@@ -6,7 +6,11 @@ export function sentence(text: string): string {
 
 export { spanInWords as spanText } from '../../base/text/relative-time.ts'
 
-export const TOO_WEAK = 'The evidence is too weak to fail its trial, or to undo it automatically'
+export const TOO_WEAK = 'The evidence is too weak to undo it automatically'
+
+export function loggedText(error: string | undefined): string | undefined {
+  return error === undefined ? undefined : `The app logged: ${error}`
+}
 
 /** Returns the sentence that names a second suspect, if there is one. */
 export function alternativeText(change: { label: string } | undefined): string[] {

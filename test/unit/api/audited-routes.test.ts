@@ -5,6 +5,7 @@ import type { CertificateResponse, TrustAdmin } from '../../../src/pki/contract/
 import { PkiError, StorageError } from '../../../src/base/errors.ts'
 import { ACCESS, type RouteKey } from '../../../src/access/rights/access-table.ts'
 import { isAudited } from '../../../src/api/auth/audited.ts'
+import { actionText } from '../../../src/telemetry/contract/audit-text.ts'
 import { StubAudit } from './support/stub-audit.ts'
 import { jsonBody, startStubNode } from './support/stub-node.ts'
 import { StubAcme } from './support/stub-acme.ts'
@@ -85,6 +86,30 @@ test('audits every restricted route that changes something', () => {
     'PUT /api/artifacts/{digest}',
     'PUT /services/{name}/exec/{run}',
   ])
+})
+
+test('every audited route has words of its own', () => {
+  const audited = (Object.keys(ACCESS) as RouteKey[]).filter(isAudited)
+  const subject = { verb: 'stop', service: 'greeter', node: 'w1' }
+  assert.deepEqual(
+    audited.filter((act) => actionText({ act, ...subject }).startsWith('requested')),
+    [],
+  )
+})
+
+test('records the action, service and node from the path or a valid body', async () => {
+  const audit = new StubAudit()
+  await using node = await startStubNode({ audit, trustAdmin: stubTrustAdmin() })
+  const token = await node.tokenFor('admin')
+  const control = { worker_id: 'w1', service_name: 'greeter', action: 'stop' }
+  for (const body of [control, { ...control, action: 'a password' }])
+    await node.ask('/api/dashboard/control-service', { ...jsonBody(body), token })
+  await node.ask('/api/nodes/w2/drain', { method: 'POST', token })
+  await node.ask('/api/deployments/shop/restart', { method: 'POST', token })
+
+  const stopped = { verb: 'stop', service: 'greeter', node: 'w1' }
+  assert.deepEqual(audit.subjects, [stopped, {}, { node: 'w2' }, { service: 'shop' }])
+  assert.equal(actionText({ act: 'POST /api/dashboard/control-service', ...stopped }), 'stopped greeter on w1')
 })
 
 test('audits accepted and rejected joins with the requested node ID, but not renewals', async () => {

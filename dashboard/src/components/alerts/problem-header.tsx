@@ -31,6 +31,14 @@ const RECENT_LINES = 2
 const LINES_BEFORE_MS = 120_000
 const OTHERS_MAX = 4
 const SUPERVISION = 'Services'
+/** Neither a restart nor a rollback solves these problems, and both take away the data that is in no volume. */
+const BEYOND_RESTARTS: readonly Problem['cause'][] = [
+  'service-backup',
+  'project-limit',
+  'data-outside-volume',
+  'data-in-memory',
+  'tasks-dead-lettered',
+]
 
 interface RecentDeploy {
   version: string
@@ -124,14 +132,12 @@ export function ProblemHeader(props: {
 }
 
 function useFixes({ service, cause, since, remedy }: Problem, status: ApiDeploymentStatus | undefined): Fixes {
-  // Neither a restart nor a rollback fixes a backup, or a project that is over its limit. Both take away
-  // the data that is in no volume.
-  const mayRestartHelp = !['service-backup', 'project-limit', 'data-outside-volume', 'data-in-memory'].includes(cause)
+  const mayRestartHelp = !BEYOND_RESTARTS.includes(cause)
   // If the coordinator has named the change to undo, a rollback of the service may be the wrong step.
   const knowsChange =
     cause === 'trial-failed' || splitAdvice(remedy).some((part) => typeof part !== 'string' && part.verb === 'undo')
-  // The coordinator has already weighed a recent deploy against the other causes of a slow site.
-  const mayBlameDeploy = mayRestartHelp && !knowsChange && cause !== 'slow'
+  // The coordinator has already weighed a project's revisions, and a recent deploy against the other causes of a slow site.
+  const mayBlameDeploy = mayRestartHelp && !knowsChange && cause !== 'slow' && status?.deployment.project === undefined
   const deploy = useDeployBefore(mayBlameDeploy ? status : undefined, since)
   const isOperator = useMayOperate({ service })
   const owner = useProjects().data?.find(({ services }) => services.includes(service ?? ''))
@@ -234,7 +240,7 @@ function FixButtons({ trouble: { service }, status, fixes }: FixProps): ReactNod
 function UnlikelyFixButtons({ trouble: { service, cause }, status, fixes }: FixProps): ReactNode {
   return (
     <>
-      {service !== undefined && !fixes.deploy && <RollBackButton service={service} />}
+      {service !== undefined && !fixes.deploy && !fixes.rollsBackOwner && <RollBackButton service={service} />}
       {cause === 'service-backup' && status && !status.deployment.is_stopped && <RestartButton status={status} />}
     </>
   )

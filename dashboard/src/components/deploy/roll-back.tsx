@@ -10,12 +10,13 @@ import { type ButtonStyle, StyledButton } from '../confirm-button.tsx'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { shortTime } from '../format.ts'
-import { ServiceChangeNote } from '../projects/project-note.tsx'
+import { RollBackProjectButton } from '../projects/roll-back-project.tsx'
 import { ShortTime, useNow } from '../time.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { Comparison, ComparisonTable, type Row } from '../comparison.tsx'
 import { Commit } from '../projects/commit.tsx'
 import { serviceRows } from './plan-view.tsx'
+import { useProjects } from '../../live/use-projects.ts'
 import { useMayOperate } from '../../live/use-rights.ts'
 
 const EVERY_MS = 10_000
@@ -31,8 +32,13 @@ export function useHistory(service: string, isNeeded = true) {
   })
 }
 
-/** Returns what the coordinator would do on a rollback. Only operators may ask. @param generation empty for the default target */
+/**
+ * Returns what the coordinator would do on a rollback of a service outside a project. Only operators may ask.
+ * @param generation empty for the default target
+ */
 export function useRollbackPreview(service: string, generation = '', isNeeded = true) {
+  const projects = useProjects()
+  const isAlone = !projects.isPending && !projects.data?.some(({ services }) => services.includes(service))
   return useQuery({
     queryKey: ['deployment', service, 'rollback', generation],
     queryFn: ({ signal }) =>
@@ -41,18 +47,25 @@ export function useRollbackPreview(service: string, generation = '', isNeeded = 
         query: generation === '' ? {} : { generation },
         signal,
       }),
-    enabled: useMayOperate({ service }) && isNeeded,
+    enabled: useMayOperate({ service }) && isAlone && isNeeded,
     refetchInterval: pollEvery(EVERY_MS),
     staleTime: 0,
   })
 }
 
-/** Renders nothing if there is nothing to return to or the user lacks the operator role, except for a `fallback`. */
+/**
+ * Rolls back a service, or else its project, whose services have only been tried together. Renders nothing if there is nothing to return to
+ * or the user lacks the operator role, except for a `fallback`.
+ */
 export function RollBackButton(props: { service: string; appearance?: ButtonStyle; fallback?: ReactNode }) {
   const { service, appearance, fallback } = props
   const [isOpen, setOpen] = useState(false)
   const { current, target } = useRollbackPreview(service).data ?? {}
+  const project = useProjects().data?.find(({ services }) => services.includes(service))
+  const mayOperate = useMayOperate({ project: project?.name })
+  if (project) return mayOperate ? <RollBackProjectButton project={project} appearance={appearance} /> : fallback
   if (!target) return fallback
+
   return (
     <>
       <StyledButton appearance={appearance} onClick={() => setOpen(true)}>
@@ -104,7 +117,6 @@ function RollBackForm(props: { service: string; target: RollbackPreview['current
       ) : (
         !error && <p className="muted">Computing changes…</p>
       )}
-      <ServiceChangeNote service={service} />
       {failure && <ErrorMessage>{messageOf(failure)}</ErrorMessage>}
       <div className="form-row">
         <Button

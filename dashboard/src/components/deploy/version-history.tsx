@@ -6,6 +6,7 @@ import { DeployButton } from './deploy.tsx'
 import { reasonSentence } from '../alerts/reason.ts'
 import { RolloutState } from './rollout.tsx'
 import { Section } from '../section.tsx'
+import { State } from '../state.tsx'
 import { ShortTime } from '../time.tsx'
 import { actorName, escapeInvisible } from '../visible-text.ts'
 
@@ -36,7 +37,11 @@ export function VersionHistory(props: {
             cell: ({ deployment }) => <span className="name">{escapeInvisible(versionText(deployment.version))}</span>,
           },
           ...(history.some(({ deployment }) => deployment.source?.commit) ? [COMMIT_COLUMN] : []),
-          { title: 'Status', cell: ({ state }) => <RolloutState state={state} /> },
+          {
+            title: 'Status',
+            cell: ({ state, failed_trial: failure }) =>
+              failure ? <State word="failed its trial" tone="bad" /> : <RolloutState state={state} />,
+          },
           { title: 'Deployed', cell: ({ deployment }) => <ShortTime at={deployment.at_ms} /> },
           { title: 'By', kind: 'wide', cell: ({ deployment }) => actorName(deployment.by) },
           {
@@ -51,7 +56,8 @@ export function VersionHistory(props: {
             title: '',
             kind: 'num wide',
             cell: ({ deployment }) =>
-              deployment.artifact === status.deployment.artifact ? (
+              // A project returns to earlier code by its revisions.
+              deployment.artifact === status.deployment.artifact || status.deployment.project !== undefined ? (
                 deployment.generation === status.deployment.generation && <span className="muted">current</span>
               ) : (
                 <DeployButton

@@ -1,6 +1,6 @@
 import { versionText } from '../../../../src/deploy/contract/deployment.ts'
 import { Link, useNavigate } from '@tanstack/react-router'
-import type { ApiAlert, ApiLiveNode, ApiPendingNode } from '../../../../src/api/types.ts'
+import type { ApiAlerts, ApiLiveNode, ApiPendingNode } from '../../../../src/api/types.ts'
 import type { ShownService } from '../../live/shown-service.ts'
 import { isQuiet, type Problem } from '../../live/problems.ts'
 import { useCluster } from '../../live/use-live.ts'
@@ -17,15 +17,16 @@ const DAY_MS = 24 * HOUR_MS
 const LANES_MAX = 6
 const PIPS_MAX = 12
 
+type PastProblem = NonNullable<ApiAlerts['past_problems']>[number]
+
 /** Current problems and running deployments, with the events that preceded them. */
 export function LastHour(props: {
   troubles: readonly Problem[]
-  /** Alerts that are still firing although their problem has cleared. */
-  recovered: readonly ApiAlert[]
+  past: readonly PastProblem[]
   pending: readonly ApiPendingNode[]
   services: readonly ShownService[]
 }) {
-  const { troubles, recovered, pending, services } = props
+  const { troubles, past, pending, services } = props
   const now = useNow()
   const deploying = services.filter(
     ({ name, status }) => status?.rollout?.state === 'running' && !troubles.some(({ service }) => service === name),
@@ -38,7 +39,7 @@ export function LastHour(props: {
     ...troubles
       .filter(isQuiet)
       .map((trouble) => <ProblemLane key={trouble.id} trouble={trouble} services={services} />),
-    ...recovered.map((alert) => <RecoveredLane key={`recovered ${alert.id}`} alert={alert} />),
+    ...pastLanes(past, now - HOUR_MS),
   ]
   return (
     <Lanes label="Last hour" head={<h2>Last hour</h2>} axis={{ fromMs: now - HOUR_MS, toMs: now }}>
@@ -122,23 +123,45 @@ function ProblemLane({ trouble, services }: { trouble: Problem; services: readon
   )
 }
 
-function RecoveredLane({ alert: { title, since, service, node_id: node } }: { alert: ApiAlert }) {
+/** Returns a lane for each problem that has ended since a time, with all of its occurrences. */
+function pastLanes(past: readonly PastProblem[], sinceMs: number) {
+  const recent = past.filter(({ until }) => toUnixMs(until) >= sinceMs)
+  return [...Map.groupBy(recent, ({ id }) => id)].map(([id, periods]) => (
+    <PastLane key={`past ${id}`} periods={periods} />
+  ))
+}
+
+/** @param periods the latest first */
+function PastLane({ periods }: { periods: readonly PastProblem[] }) {
+  const { title, since, until, service, node_id: node } = periods[0] as PastProblem
+  const now = useNow()
+  const totalMs = periods.reduce((sum, period) => sum + toUnixMs(period.until) - toUnixMs(period.since), 0)
+  const times = periods.length > 1 ? `${periods.length} times, ` : ''
+
   return (
     <Lane
-      chooses={`Open the logs at a point in the last hour: ${title}`}
+      chooses={`Open the logs at a point in time: ${title}`}
       defaultMs={toUnixMs(since)}
       onChoose={useLogAt(service === undefined ? { node } : { service })}
       name={
         <>
           <span className="state">
             <Mark tone="off" />
-            <SubjectLink trouble={{ name: service ?? node ?? title, service, node }} />
+            <SubjectLink trouble={{ name: service ?? node ?? 'cluster', service, node }} />
           </span>
-          <p className="muted small">recovered; resolves if it does not recur</p>
+          <p className="muted small">Resolved: {escapeInvisible(title)}</p>
         </>
       }
+      end={<span className="muted small">{`${times}${duration(totalMs)}, until ${shortTime(until, now)}`}</span>}
     >
-      <Span tone="off" fromMs={toUnixMs(since)} />
+      {periods.map((period) => (
+        <Span
+          key={period.since}
+          tone={period.severity === 'error' ? 'bad' : 'warn'}
+          fromMs={toUnixMs(period.since)}
+          toMs={toUnixMs(period.until)}
+        />
+      ))}
     </Lane>
   )
 }
@@ -224,8 +247,13 @@ function DeployLane({ service }: { service: ShownService }) {
   )
 }
 
-/** Deployments, job runs and node starts in the last 24 hours. */
-export function LastDay({ services, nodes }: { services: readonly ShownService[]; nodes: readonly ApiLiveNode[] }) {
+/** Problems, deployments, job runs and node starts in the last 24 hours. */
+export function LastDay(props: {
+  past: readonly PastProblem[]
+  services: readonly ShownService[]
+  nodes: readonly ApiLiveNode[]
+}) {
+  const { past, services, nodes } = props
   const now = useNow()
   const isRecent = (atMs: number | undefined): boolean => atMs !== undefined && now - atMs < DAY_MS
   const deployed = services.filter(({ status }) => status && !status.job && isRecent(status.deployment.at_ms))
@@ -234,6 +262,7 @@ export function LastDay({ services, nodes }: { services: readonly ShownService[]
   // If every node started in this period, the whole cluster has just started, so do not list the nodes individually.
   const restarted = started.length < nodes.length ? started : []
   const lanes = [
+    ...pastLanes(past, now - DAY_MS),
     ...deployed.map(({ name, status }) => (
       <ActivityLane key={name} service={name} note="deployed" end={escapeInvisible(status?.deployment.reason ?? '')}>
         <Flag atMs={status?.deployment.at_ms ?? 0} text={versionText(status?.deployment.version ?? '')} />

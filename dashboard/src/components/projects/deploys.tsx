@@ -2,7 +2,6 @@ import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { useState } from 'react'
 import type { ApiRevision } from '../../../../src/api/types.ts'
-import { pageFailure } from '../../../../src/base/services/pages.ts'
 import { call } from '../../api/http.ts'
 import { type DeployRow, deployRows } from '../../live/deploy-rows.ts'
 import { useOpenProject } from '../../live/use-open-project.ts'
@@ -59,18 +58,16 @@ function mayChangeSoon({
 
 function Deploy({ row, opens }: { row: DeployRow; opens: boolean }) {
   const [isOpen = opens, setOpen] = useState<boolean>()
-  const siteFailure = useSiteFailure(row)
 
   return (
     <li className="deploy">
-      {siteFailure ? <State word="site fails" tone="bad" /> : <State word={row.word} tone={row.tone} />}
+      <State word={row.word} tone={row.tone} />
       <div className="deploy-what wrap">
         <p>
           <Title row={row} /> {row.revision?.is_running && <CurrentTag />}
         </p>
         <Facts row={row} />
         <Outcome row={row} />
-        {siteFailure && <p className="bad">{escapeInvisible(siteFailure)}</p>}
         {row.push?.warnings?.map((text) => (
           <p key={text} className="muted">
             Warning: {escapeInvisible(text)}
@@ -86,15 +83,6 @@ function Deploy({ row, opens }: { row: DeployRow; opens: boolean }) {
       {isOpen && <DeployLog row={row} />}
     </li>
   )
-}
-
-/** A revision can run with a failing site although it has not failed its trial: a first one, or one after the culprit. */
-function useSiteFailure({ revision, tone }: DeployRow): string | undefined {
-  const { project, services } = useOpenProject()
-  if (!revision?.is_running || tone !== 'ok') return undefined
-
-  const failedPage = services.map(({ status }) => pageFailure(status?.pages)).find(Boolean)
-  return failedPage ?? project.problems.find(({ cause }) => cause === 'route-regressed')?.title
 }
 
 function useOperationOf({ revision }: DeployRow) {

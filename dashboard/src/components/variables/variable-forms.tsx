@@ -4,7 +4,7 @@ import { type ReactNode, useState } from 'react'
 import type { ApiResult } from '../../../../src/api/types.ts'
 import { ENV_FILE_BYTES_MAX, type FileVariable, parseEnvFile } from '../../../../src/base/text/env-file.ts'
 import { looksLikeSecret, typedValue } from '../../../../src/base/text/variables.ts'
-import { messageOf } from '../../api/http.ts'
+import { isBusy, messageOf } from '../../api/http.ts'
 import { Dialog } from '../dialog.tsx'
 import { ErrorMessage } from '../empty.tsx'
 import { type Compared, LiveComparison, useLiveComparison } from '../live-comparison.tsx'
@@ -25,6 +25,7 @@ export interface Editing {
   close: () => void
 }
 
+const WAS_BUSY = 'Nothing was saved, because another change of the project was in progress. Try again.'
 const VERBATIM = { spellCheck: false, autoComplete: 'off', autoCapitalize: 'none', autoCorrect: 'off' } as const
 
 /** The fields for a variable, which is new if there is no `row`. */
@@ -91,6 +92,8 @@ function useChange(editing: Editing, edits: Edit[], onSuccess: () => void) {
   })
   const result = useLiveComparison(edits.length > 0 ? change : undefined, editing.compare)
   const hasFailed = mutation.isError && JSON.stringify(mutation.variables) === JSON.stringify(change)
+  // The reason stops being true when the other change ends, but it must stay clear that nothing was saved.
+  const failure = isBusy(mutation.error) ? WAS_BUSY : messageOf(mutation.error)
 
   return {
     save: () => mutation.mutate(change),
@@ -104,7 +107,7 @@ function useChange(editing: Editing, edits: Edit[], onSuccess: () => void) {
       />
     ),
     isComparing: result.isPending,
-    outcome: hasFailed ? <ErrorMessage>{messageOf(mutation.error)}</ErrorMessage> : <LiveComparison result={result} />,
+    outcome: hasFailed ? <ErrorMessage>{failure}</ErrorMessage> : <LiveComparison result={result} />,
   }
 }
 

@@ -1,6 +1,7 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiAuditRecord } from '../../../api/types.ts'
 import { ROWS_MAX } from '../../../base/services/bounds.ts'
+import { targetText } from '../../../telemetry/contract/audit-text.ts'
 import { CliError } from '../../../base/errors.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, countOption, type FlagsOf, withReport } from '../../../client/options.ts'
@@ -79,7 +80,7 @@ async function audit(cli: CliContext, provided: Flags): Promise<number> {
       { title: 'ACTOR', value: (one) => plain(one.who) },
       { title: 'FROM', value: (one) => plain(one.from ?? '') },
       { title: 'ACTION', value: (one) => plain(one.act), style: () => 'cyan' },
-      { title: 'TARGET', value: (one) => plain(one.target ?? '') },
+      { title: 'TARGET', value: (one) => plain(targetText(one)) },
       {
         title: 'OUTCOME',
         value: (one) => one.outcome ?? one.phase,

@@ -1,7 +1,9 @@
 import { toSnakeCase } from '../../../base/json/field-names.ts'
+import { pageFailure } from '../../../base/services/pages.ts'
 import { placesOf } from '../../contract/move-progress.ts'
 import type { ProjectDeploy, ProjectStatus, RevisionStatus } from '../../contract/project.ts'
 import { revisionText } from '../../contract/source.ts'
+import type { SiteFailure } from '../../contract/trial.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import type { OperationRunnerNeeds } from '../operations/operation-runner.ts'
 import { firstFailure } from '../operations/operation-text.ts'
@@ -151,6 +153,8 @@ export async function finishRevision(needs: ResultNeeds, operation: StoredOperat
     releasedAtMs: releaseCommandTimeOf(operation),
     effects: effectsOfRevision(operation),
   }
+  const siteFailure = deploy.state === 'succeeded' ? failedPageOf(needs, operation, planned) : undefined
+  if (siteFailure) revision.siteFailure = siteFailure
   if (records.releaseCommandLog.historyOf(operation).some((event) => event.operation === operation.id))
     revision.hasMigrated = true
   await records.saveRevision(subject, revision)
@@ -165,6 +169,25 @@ export async function finishRevision(needs: ResultNeeds, operation: StoredOperat
       definitions: definitions && withResults(features, operation, { ...planned, definitions }).definitions,
     }))
   return revision
+}
+
+/** A page that fails does not stop a first deploy, nor one that finds it failing already. */
+function failedPageOf(needs: ResultNeeds, operation: StoredOperation, planned: Revision): SiteFailure | undefined {
+  const { kind, subject, atMs, endedAtMs = atMs } = operation
+  const services = plansOf(subject, needs.state.plans()).map(({ service }) => service)
+
+  for (const { deployment, rollout, pages } of needs.orchestrator.list(services)) {
+    const { service } = deployment
+    // Only a deploy waits until the services that it has not changed are checked again.
+    const isChecked = kind === 'deploy' || planned.changedServices.includes(service)
+    const failed = pages?.results.find(({ verdict }) => verdict === 'fails')
+    if (!isChecked || !failed || !pageFailure(rollout?.pages)) continue
+
+    const { host, url, text } = failed
+    const detail = `It ${text.slice(0, FAILURES.charactersMax).replace(/\.$/, '')}.`
+    return { atMs: endedAtMs, service, host, isOfPage: true, title: `${url} failed its page check`, detail }
+  }
+  return undefined
 }
 
 /** A change of one service or secret must not hide that the project's last deploy has failed. */

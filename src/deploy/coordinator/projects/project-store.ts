@@ -14,7 +14,7 @@ import type {
 import type { Build, RevisionBuild } from '../../../builds/contract/build.ts'
 import type { StoredAccess, StoredEventMethods, StoredScope, StoredTaskPlaces } from '../scopes/stored-scope.ts'
 import { ReleaseCommandLog } from '../release-command-log.ts'
-import type { TrialFailure } from '../../contract/trial.ts'
+import type { SiteFailure, TrialFailure } from '../../contract/trial.ts'
 import type { StoredAnswers } from '../../../builds/contract/probe.ts'
 import type { ChangeEffect } from '../../contract/undo-verdict.ts'
 import { Records } from '../records.ts'
@@ -101,6 +101,7 @@ export interface ReplacedValues {
 export interface Revision extends Omit<RevisionStatus, 'services' | 'isRunning' | 'undoRelease' | 'builtServices'> {
   kind: RevisionKind
   trialFailure?: TrialFailure
+  siteFailure?: SiteFailure | undefined
   /** As planned, and once it has ended, those that it has had. Absent if unknown. */
   effects?: readonly ChangeEffect[] | undefined
   builds?: readonly StoredBuild[]

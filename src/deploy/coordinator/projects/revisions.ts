@@ -77,7 +77,7 @@ export function keptVariablesAdvice(project: string, revisions: readonly Revisio
   return `A rollback does not undo the change of variables in revision ${last.number} (${last.reason}). To undo it, use ${undo}"p2p env set ${project} NAME=VALUE" or "p2p env unset ${project} NAME"`
 }
 
-/** Chooses the revision for a rollback without a number: the last successful one before what is running. */
+/** Chooses the revision for a rollback without a number: the last one before what is running that has worked. */
 export function rollbackTarget(revisions: readonly Revision[], plans: readonly ServicePlan[]): Revision | undefined {
   const numbered = (number: number | undefined): Revision | undefined =>
     revisions.find((each) => each.number === number)
@@ -87,12 +87,18 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   const failed = revisions.filter(
     (each) => !isGood(each) && each.basedOn === undefined && each.number > (good.basedOn ?? good.number),
   )
-  const [latest] = failed
-  if (latest?.rollbackTo !== undefined) return numbered(latest.rollbackTo)
+  const hasWorked = (each: Revision | undefined): boolean =>
+    each !== undefined && isGood(each) && !hasFailed(each, revisions)
+
+  const retried = numbered(failed[0]?.rollbackTo)
+  if (hasWorked(retried)) return retried
+
   const isHalfDeployed = runningRevision([good], plans)?.differing.some((service) =>
     failed.some((revision) => leftBehindBy(revision, service, plans)),
   )
-  if (failed.length > 0 && isHalfDeployed !== false && !hasFailedCode(good, revisions)) return good
+  const whole = [good, numbered(good.basedOn)].find(hasWorked)
+  if (failed.length > 0 && isHalfDeployed !== false && whole) return whole
+
   const current = running?.differing.length === 0 && isGood(running.revision) ? running.revision : good
   // A second rollback goes further back, instead of returning to the revision that the first one withdrew.
   let origin = current.number
@@ -103,27 +109,51 @@ export function rollbackTarget(revisions: readonly Revision[], plans: readonly S
   )
     origin = each?.rollbackTo ?? each?.basedOn ?? origin
   return revisions.find((each) => {
-    if (hasFailedTrial(each) || hasFailedCode(each, revisions)) return false
     const later = revisions.filter(({ number }) => number > each.number && number <= origin)
-    return isGood(each) && each.number < origin && (!isSameRevision(each, current) || later.some(changesSecrets))
+    return hasWorked(each) && each.number < origin && (!isSameRevision(each, current) || later.some(changesSecrets))
   })
 }
 
-function hasFailedTrial({ trialFailure }: Revision): boolean {
-  return trialFailure !== undefined && !trialFailure.isUnconfirmed
+/** Whether a revision has failed once it was deployed, or has the code of one that has. No rollback chooses it by itself. */
+export function hasFailed(revision: Revision, revisions: readonly Revision[]): boolean {
+  return (revision.trialFailure ?? revision.siteFailure) !== undefined || hasFailedCode(revision, revisions)
 }
 
-/** Whether a revision's code has failed a trial: its own, or that of the revision which it repeats. */
+/** Whether a service's generation comes from a failed revision, and has been part of none that worked. */
+export function isOfFailedRevision(deployment: Deployment, revisions: readonly Revision[]): boolean {
+  const origin = revisions.find((each) => isGood(each) && each.atMs <= deployment.atMs)
+  if (!origin || !hasFailed(origin, revisions)) return false
+
+  const isSame = (each: Deployment): boolean =>
+    each.service === deployment.service && isSameApartFromSecretValues(each, deployment)
+  return !revisions.some((each) => isGood(each) && each.deployments.some(isSame) && !hasFailed(each, revisions))
+}
+
+/** Whether a revision's code has failed a trial: its own, or that of the revision from which it has the code. */
 export function hasFailedCode(revision: Revision, revisions: readonly Revision[]): boolean {
-  const { number, atMs, rollbackTo, basedOn } = revision
-  if (hasFailedTrial(revision) && basedOn === undefined) return true
+  const { number, atMs, rollbackTo, basedOn, trialFailure, siteFailure } = revision
+  // Every revision has its pages checked, so a failed page says nothing about later ones.
+  if ((trialFailure || siteFailure?.isNew) && basedOn === undefined) return true
 
   // A variable may have been the fix, which is likely if the project then ran unchanged for a while.
   const next = revisions.findLast((each) => each.number > number)
   if (next && next.atMs - atMs > HOUR_MS) return false
 
   const origin = revisions.find((each) => each.number === (rollbackTo ?? basedOn))
-  return origin !== undefined && hasFailedCode(origin, revisions)
+  return origin ? hasFailedCode(origin, revisions) : keepsFailedService(revision, revisions)
+}
+
+/** Whether a service that failed an earlier trial has not changed since. A route is left out, as any service may fix it. */
+function keepsFailedService({ number }: Revision, revisions: readonly Revision[]): boolean {
+  const changedSince = new Set<string>()
+  for (const { trialFailure, changedServices, basedOn } of revisions.filter(
+    (each) => each.number <= number && isGood(each),
+  )) {
+    const service = basedOn === undefined && trialFailure?.host === undefined ? trialFailure?.service : undefined
+    if (service !== undefined && changedServices.includes(service) && !changedSince.has(service)) return true
+    for (const changed of changedServices) changedSince.add(changed)
+  }
+  return false
 }
 
 /** Whether a service is as a failed deploy has left it: changed, down, or pruned. */

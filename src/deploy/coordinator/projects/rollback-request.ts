@@ -178,7 +178,10 @@ function chosenRevision({ state, records }: ProjectNeeds, { project, revision: n
     const fix =
       keptVariablesAdvice(project, revisions) ??
       `Deploy the version that you want, or choose a revision from ${list} and run: p2p rollback ${project} REVISION`
-    throw noEarlier(project, `it has no successful revision before the one that is running. ${fix}`)
+    const skipped = revisions.some((each) => each.trialFailure ?? each.siteFailure)
+      ? ', except any that failed a trial'
+      : ''
+    throw noEarlier(project, `it has no successful revision before the one that is running${skipped}. ${fix}`)
   }
   const chosen = revisions.find((each) => each.number === number)
   if (!chosen) throw noEarlier(project, `it has no revision ${number}. List the revisions with: ${list}`)

@@ -1,7 +1,13 @@
 import { keepsFile, type ProjectStatus, type RevisionStatus } from '../../contract/project.ts'
-import { type ProjectTrials, TRIAL_MS, type TrialRevision } from '../../contract/trial.ts'
+import {
+  type ProjectTrials,
+  type SiteFailure,
+  TRIAL_MS,
+  type TrialFailure,
+  type TrialRevision,
+} from '../../contract/trial.ts'
 import type { ProjectStore, Revision } from '../projects/project-store.ts'
-import { isValueChange } from '../projects/revisions.ts'
+import { hasFailed, isValueChange } from '../projects/revisions.ts'
 import { overwrites } from '../projects/undo-request.ts'
 import { undoVerdict } from '../../contract/undo-verdict.ts'
 import { effectsToUndo } from '../undo/revision-effects.ts'
@@ -21,6 +27,7 @@ export function projectTrials(records: Pick<ProjectStore, 'revisions' | 'amendRe
       return revisions
     },
     record: (project, number, trialFailure) => records.amendRevision(project, number, { trialFailure }),
+    recordSiteFailure: (project, number, siteFailure) => records.amendRevision(project, number, { siteFailure }),
   }
 }
 
@@ -31,10 +38,11 @@ export function trialStatus(
   history: History,
   nowMs: number,
 ): Pick<RevisionStatus, 'undo' | 'onTrialUntilMs' | 'failedTrial'> {
-  const { undo, state, endedAtMs = 0, trialFailure } = revision
+  const { undo, state, endedAtMs = 0 } = revision
   const mode = undo && { undo }
-  if (trialFailure) {
-    const { autoUndo: _autoUndo, isUnconfirmed: _isUnconfirmed, ...failure } = trialFailure
+  const stored: (TrialFailure & SiteFailure) | undefined = revision.trialFailure ?? revision.siteFailure
+  if (stored) {
+    const { autoUndo: _autoUndo, isNew: _isNew, ...failure } = stored
     const undoneBy = undoOf(revision, history)?.number
     return { ...mode, failedTrial: { ...failure, undoneBy, remedy: remedyOf(project, revision, history) } }
   }
@@ -47,7 +55,7 @@ export function trialStatus(
 /** Returns the fields of a project's status that concern trials. */
 export function trialSummary(history: History): Pick<ProjectStatus, 'undo' | 'failedTrials'> {
   const undo = history.find(hasSucceeded)?.undo
-  const failedTrials = history.flatMap(({ number, trialFailure }) => (trialFailure ? number : []))
+  const failedTrials = history.flatMap((each) => ((each.trialFailure ?? each.siteFailure) ? each.number : []))
   return { ...(undo && { undo }), ...(failedTrials.length > 0 && { failedTrials }) }
 }
 
@@ -57,7 +65,7 @@ function trialRevision(project: string, revision: Revision, history: History): T
   const newRoutes = revision.hosts.filter(
     ({ host, service }) => !previous?.hosts.some((each) => each.host === host && each.service === service),
   )
-  const withdrawal = trialFailure ? successorOf(revision, history) : undoOf(revision, history)
+  const withdrawal = (trialFailure ?? revision.siteFailure) ? successorOf(revision, history) : undoOf(revision, history)
   const verdict = undoVerdict(effectsToUndo(revision, history), 'trial')
 
   return {
@@ -70,6 +78,7 @@ function trialRevision(project: string, revision: Revision, history: History): T
     services: [...new Set([...revision.changedServices, ...newRoutes.flatMap(({ service }) => service ?? [])])],
     isWithdrawn: withdrawal !== undefined,
     withdrawnAtMs: withdrawal?.endedAtMs,
+    lastFixAtMs: withdrawal && history.find(hasSucceeded)?.endedAtMs,
     hasUndoAttempt: history.some(({ undoes }) => undoes === number),
     isFirst: previous === undefined,
     isReturn: (revision.rollbackTo ?? revision.undoes) !== undefined,
@@ -77,6 +86,7 @@ function trialRevision(project: string, revision: Revision, history: History): T
     undoObstacle: verdict.answer === 'go' ? undefined : verdict.reason,
     remedy: remedyOf(project, revision, history),
     failure: trialFailure,
+    hasSiteFailure: revision.siteFailure !== undefined,
   }
 }
 
@@ -88,12 +98,15 @@ function remedyOf(project: string, revision: Revision, history: History): string
   if (successor)
     return `Revision ${successor.number} has replaced it. To choose another revision: p2p history ${project}`
 
+  const { trialFailure, siteFailure } = revision
+  if (siteFailure && !siteFailure.isNew && !trialFailure) return `Find the cause: p2p why ${siteFailure.service}`
+
   const step = undoStep(project, revision, history)
   const attempt = history.find(({ undoes }) => undoes === revision.number)
   if (attempt?.state === 'running') return `Revision ${attempt.number} is undoing it`
   if (attempt) return `Revision ${attempt.number} failed to undo it. ${step}`
 
-  const reason = revision.trialFailure?.notUndone
+  const reason = trialFailure?.notUndone
   return reason === undefined ? step : `It was not undone automatically, because ${reason}. ${step}`
 }
 
@@ -105,8 +118,10 @@ function undoStep(project: string, revision: Revision, history: History): string
   if (revision.kind === 'release') return `It only ran release commands. To see how to restore: p2p history ${project}`
   if (revision.kind === 'service') return `Undo that change: ${command}`
 
-  const previous = previousOf(revision, history)
-  if (!previous) return 'There is no earlier revision. Fix the cause and deploy again'
+  const previous = history.find(
+    (each) => each.number < revision.number && hasSucceeded(each) && !hasFailed(each, history),
+  )
+  if (!previous) return 'There is no earlier revision that worked. Fix the cause and deploy again'
 
   // Without a number, a rollback might withdraw only a later deploy.
   const number = laterOf(revision, history).every(isValueChange) ? '' : ` ${previous.number}`

@@ -17,7 +17,7 @@ export function effectsToUndo(revision: Revision, history: readonly Revision[]):
   if (revision.undoes !== undefined || revision.rollbackTo !== undefined) effects.unshift(TAKES_BACK)
   if (isValueChange(revision)) return effects
 
-  if (hasFailedCode(previous, history))
+  if (previous.siteFailure || hasFailedCode(previous, history))
     effects.push({ kind: 'replaces-failure', text: 'replaces code that has failed its trial too' })
 
   // Earlier code also meets the data that other deploys have left, even failed ones. A rollback keeps the values.

@@ -42,7 +42,9 @@ export class ForgeReporter {
     if (state !== 'succeeded') return undefined
 
     const trial = failedTrialOf(push, this.#watched.needs.projects)
-    if (trial) return trial.undoneBy === undefined ? trial.title : `${trial.title}. The deploy was undone`
+    // A variable may still fix a page, and the commit then works.
+    if (trial && !trial.isOfPage)
+      return trial.undoneBy === undefined ? trial.title : `${trial.title}. The deploy was undone`
 
     const running = this.#watched.needs.projects.get(project)?.revision?.source?.commit
     if (running === undefined || !commit.startsWith(running)) return siteFailure

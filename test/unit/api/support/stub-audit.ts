@@ -2,6 +2,7 @@ import type {
   AuditAction,
   AuditReader,
   AuditRecord,
+  AuditSubject,
   AuditTrail,
   AuditVerdict,
 } from '../../../../src/base/logging/audit.ts'
@@ -11,6 +12,7 @@ export class StubAudit implements AuditTrail, AuditReader {
   /** Records in order, such as `intent POST /api/tokens person:ada`. */
   readonly written: string[] = []
   readonly acts: AuditAction[] = []
+  readonly subjects: (AuditSubject | undefined)[] = []
   readonly mirrors = { add: async () => {}, names: async () => [], query: async () => [] }
   failure: Error | undefined
 
@@ -19,7 +21,10 @@ export class StubAudit implements AuditTrail, AuditReader {
     if (this.failure) throw this.failure
     this.acts.push(act)
     this.written.push(`intent ${act.act} ${act.who}`)
-    return (outcome: string, detail?: string): void => void this.written.push(`${outcome} ${act.act} ${detail}`)
+    return (outcome: string, detail?: string, subject?: AuditSubject): void => {
+      this.subjects.push(subject)
+      this.written.push(`${outcome} ${act.act} ${detail}`)
+    }
   }
 
   refused(act: AuditAction, detail: string, outcome = 'refused'): void {

@@ -481,7 +481,7 @@ export const stubProjects: Projects = {
   releaseCommandRequest: (choice) => ({ ...choice, kind: 'release', services: [] }),
   compareHost: () => [],
   rollbackRequest: (choice) => ({ ...choice, services: [], rollback: { to: 1, ownSecrets: [], services: {} } }),
-  trials: { revisions: () => [], record: async () => {} },
+  trials: { revisions: () => [], record: async () => {}, recordSiteFailure: async () => {} },
   control: async () => OPERATION,
   move: async () => OPERATION,
   remove: async () => OPERATION,

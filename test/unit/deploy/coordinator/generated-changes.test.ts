@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
+import { codeOf } from '../../../../src/base/errors.ts'
 import type { ComparisonRow } from '../../../../src/deploy/contract/comparison.ts'
 import type { ProjectRequest } from '../../../../src/deploy/contract/project.ts'
 import {
@@ -68,6 +69,8 @@ class History {
   /** The last accepted revision, and the change that reverses it. */
   #undo!: { revision: number; change: Partial<Change> }
   #count = 1
+  /** The revisions that have failed for their visitors after their deploy. */
+  readonly #failed = new Set<number>()
 
   readonly #planners: Record<Kind, (value: string) => Promise<Planned>> = {
     deploy: (setting) => this.#deploy({ code: this.#count, setting }, {}),
@@ -198,8 +201,48 @@ class History {
     if (number > revisionBefore) this.#versions.set(number, change.version)
     if (number > revisionBefore && state === 'succeeded' && kind !== 'release')
       this.#undo = { revision: number, change: reversalOf(change, before, runningBefore) }
+    if (number > revisionBefore && state === 'succeeded') await this.#maybeFail(number)
+    await this.#checkResults()
     if (pick(4) === 0) await shop.backUp()
     return operation?.cancelledBy ? 'cancelled' : (operation?.state ?? 'succeeded')
+  }
+
+  async #maybeFail(number: number): Promise<void> {
+    const { cluster, leader } = this.shop
+    if (this.#latest().failedTrial) {
+      assert.ok(!works(this.#model), 'a revision whose pages work is shown as failed')
+      this.#failed.add(number)
+    }
+    if (number % 3 !== 0) return
+
+    const failure = { atMs: cluster.clock.wallMs(), service: this.#web(), host: HOST, title: '', detail: '' }
+    const { trials } = leader.projects
+    await cluster.awaited(
+      number % 2 === 0 ? trials.record('shop', number, failure) : trials.recordSiteFailure('shop', number, failure),
+    )
+    this.#failed.add(number)
+  }
+
+  /** A failed revision keeps its result, and no rollback chooses it or a generation that only it has run. */
+  async #checkResults(): Promise<void> {
+    const { projects, orchestrator } = this.shop.leader
+    const revisions = projects.revisions('shop')
+    for (const { number, failedTrial } of revisions) assert.equal(failedTrial !== undefined, this.#failed.has(number))
+
+    try {
+      const { rollback } = projects.rollbackRequest({ ...CALLER, actor: 'user' })
+      assert.ok(!this.#failed.has(rollback?.to ?? 0), `a rollback chooses revision ${rollback?.to}`)
+    } catch (error) {
+      if (codeOf(error) !== 'P2P_DEPLOY_NO_EARLIER') throw error
+    }
+
+    const { target } = await this.shop.cluster.awaited(orchestrator.previewRollback('shop-worker'))
+    const worked = revisions.filter(({ state, number }) => state === 'succeeded' && !this.#failed.has(number))
+    const ofCode = ({ source }: (typeof revisions)[number]) =>
+      source?.commit === commitOf(Number.parseInt(target?.version ?? ''))
+    const isOnlyFailed = revisions.some((each) => ofCode(each) && this.#failed.has(each.number)) && !worked.some(ofCode)
+    const isRefusedToo = revisions.some((each) => ofCode(each) && each.state === 'failed')
+    assert.ok(!isOnlyFailed || isRefusedToo, `a rollback of the worker chooses version ${target?.version}`)
   }
 
   async #run({ begin }: Planned, course: Course) {
@@ -339,4 +382,21 @@ test('after any sequence of changes, the project is as the model says, and only 
     [],
   )
   t.diagnostic(`${sequences.length * LENGTH} changes: ${[...outcomes].sort().join(', ')}`)
+})
+
+test('a first revision whose page fails keeps that result, and no rollback chooses it', async (t) => {
+  const shop = new ModelledShop()
+  await shop.start()
+  t.after(() => shop.cluster.stop())
+  await shop.leader.secrets.set('shop/key', 'first', 'ada')
+  for (const [code, setting] of [BAD, 'fixed'].entries()) {
+    await shop.cluster.awaited((await shop.plan(shop.requestFor({ code: code + 1, name: 'web', setting }))).begin())
+    await shop.settle()
+  }
+  await shop.cluster.loseCoordinatorsPower()
+
+  const { projects } = shop.leader
+  const results = projects.revisions('shop').map(({ failedTrial }) => failedTrial?.title)
+  assert.deepEqual(results, [undefined, `${HOST}/ failed its page check`])
+  assert.throws(() => projects.rollbackRequest({ ...CALLER, actor: 'user' }), /except any that failed a trial/)
 })

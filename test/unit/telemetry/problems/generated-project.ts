@@ -14,6 +14,7 @@ export const BREAKAGES = [
   'half of the requests',
   'one visitor in eight',
   'the sign-in',
+  'the redirect after a sign-in',
   'a page',
   'a method',
   'a task, with retries',
@@ -59,7 +60,7 @@ export class GeneratedProject {
     const perS = (isAffected: boolean): number => (isAffected ? this.#between(0.5, 3) : this.#between(0.01, 3))
     const routeCount = Math.round(this.#between(2, 30))
     const hasHost = this.#breakage === 'a task, with retries' ? false : this.#chance(0.8)
-    const isOfSite = BREAKAGES.slice(0, 5).includes(this.#breakage as 'a route')
+    const isOfSite = BREAKAGES.slice(0, 6).includes(this.#breakage as 'a route')
 
     return {
       hasHost: hasHost || isOfSite,
@@ -72,7 +73,7 @@ export class GeneratedProject {
       requestsPerSession: this.#between(1, 4),
       troubledShare: this.#chance(0.3) ? this.#between(0.001, isHealthy ? 0.05 : 0.01) : 0,
       pages: {
-        perS: perS(this.#breakage === 'a page' || this.#breakage === 'the sign-in') / 2,
+        perS: perS(this.#breakage === 'a page' || this.#breakage?.includes('sign-in') === true) / 2,
         signedOutShare: 3 * usualShare(),
       },
       methods: ['reserve', 'refund', 'report'].map((name, index) => ({
@@ -202,6 +203,9 @@ export class GeneratedProject {
 
       const isSignedOut = broken === 'the sign-in' || this.#chance(pages.signedOutShare)
       world.visit('/account', isSignedOut ? 401 : 200, address)
+
+      const isSentBack = broken === 'the redirect after a sign-in' || (!broken && isSignedOut)
+      world.visit('/session', 303, address, { location: isSentBack ? `/login?from=${address}` : '/account' })
     })
     if (incidents.crawler(atS)) this.#times(0.5, () => world.visit('/', 200, '198.51.100.2', PAGE))
   }

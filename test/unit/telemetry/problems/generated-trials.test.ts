@@ -24,7 +24,7 @@ function suspicionsOf(world: TrialWorld): string[] {
 test(`fewer than 1 in ${ONE_IN} healthy changes fail their trial`, async (t) => {
   const met = new Set<string>()
   const blamed: string[] = []
-  const counts = { undone: 0, suspected: 0 }
+  const counts = { undone: 0, suspected: 0, failed: 0 }
 
   const rate = await measureRate({ usual: 1 / 1_600, limit: 1 / ONE_IN, trialsMin: CHANGES }, async (index) => {
     const project = new GeneratedProject(SEED + index)
@@ -35,16 +35,18 @@ test(`fewer than 1 in ${ONE_IN} healthy changes fail their trial`, async (t) => 
     })
 
     for (const name of project.met) met.add(name)
-    for (const number of world.blamed) blamed.push(`seed ${SEED + index}: ${world.failureOf(number).detail}`)
+    for (const number of world.failed) blamed.push(`seed ${SEED + index}: ${world.failureOf(number).detail}`)
     counts.undone += world.undone.length
+    counts.failed += Number(world.failed.length > 0)
     counts.suspected += Number(wasSuspected)
     return world.blamed.length > 0
   })
 
-  const summary = `${rate.events} of ${rate.trials} blamed, ${counts.undone} undone, ${counts.suspected} named in a problem`
+  const summary = `${rate.events} of ${rate.trials} blamed, ${counts.undone} undone, ${counts.failed} shown as failed, ${counts.suspected} named in a problem`
   t.diagnostic([summary, ...blamed].join('\n'))
   assert.ok(rate.isBelowLimit)
   assert.ok(counts.suspected <= Math.max(2, rate.trials / 20), 'too many were named in a problem')
+  assert.ok(counts.failed <= Math.max(4, rate.trials / 50), 'too many are shown as failed')
   if (rate.trials >= 400) assert.equal(met.size, CIRCUMSTANCES, `only these occurred: ${[...met].join(', ')}`)
 })
 
@@ -53,6 +55,7 @@ const SYMPTOMS: Record<Breakage, RegExp> = {
   'half of the requests': /GET \/checkout fails/,
   'one visitor in eight': /GET \/checkout fails/,
   'the sign-in': /GET \/account returns 401/,
+  'the redirect after a sign-in': /GET \/session redirects to \/login,/,
   'a page': /no longer send the requests/,
   'a method': /reserve fails/,
   'a task, with retries': /reserve fails/,

@@ -7,7 +7,7 @@ import { silentLogger } from '../../../../src/base/logging/log.ts'
 import type { ControlStore } from '../../../../src/base/store/control-store.ts'
 import type { FailedTrial } from '../../../../src/deploy/contract/trial.ts'
 import { ProjectStore, type Revision } from '../../../../src/deploy/coordinator/projects/project-store.ts'
-import { projectTrials, trialStatus } from '../../../../src/deploy/coordinator/trials/revision-trials.ts'
+import { projectTrials, trialStatus, trialSummary } from '../../../../src/deploy/coordinator/trials/revision-trials.ts'
 import type { Host } from '../../../../src/gateway/contract/gateway-admin.ts'
 import { collectFailingRoutes, collectMisses } from '../../../../src/gateway/coordinator/collect-routes.ts'
 import { addFailedClient, clientNetwork } from '../../../../src/gateway/failed-clients.ts'
@@ -33,9 +33,14 @@ const STORE = { transact: async () => {}, get: async () => undefined } as unknow
 export class SimulatedResponse extends EventEmitter {
   statusCode = 200
   headers: readonly string[] = []
+  location: string | undefined
   write(): void {}
   end(): void {}
   flushHeaders(): void {}
+
+  getHeader(name: string): string | undefined {
+    return name === 'location' ? this.location : undefined
+  }
 
   hasHeader(name: string): boolean {
     return this.headers.includes(name)
@@ -86,6 +91,11 @@ export class TrialWorld {
     return this.history.flatMap(({ number, trialFailure }) => (trialFailure ? number : []))
   }
 
+  /** The revisions that users see as failed, whether or not they are blamed. */
+  get failed(): number[] {
+    return [...(trialSummary(this.history).failedTrials ?? [])]
+  }
+
   get findings(): Finding[] {
     return [...this.sites.findings(), ...this.trials.findings()]
   }
@@ -105,7 +115,11 @@ export class TrialWorld {
     }
     const trials = projectTrials(this.#records)
     const logs = {
-      query: async (filter: LogFilter) => ({ lines: this.#log, total: this.#countOutput(filter), latest: 0 }),
+      query: async (filter: LogFilter) => ({
+        lines: this.#log.filter(({ timeMs }) => timeMs <= (filter.untilMs ?? Infinity)),
+        total: this.#countOutput(filter),
+        latest: 0,
+      }),
     }
     const services = (): string[] => ['web', 'worker', 'db', ...(this.usesApi ? ['api'] : [])]
     const deployments = { list: () => services().map((service) => this.#statusOf(service)) }
@@ -188,9 +202,18 @@ export class TrialWorld {
   }
 
   /** Like {@link request}, but slower, because it passes through all of the gateway's counters. */
-  visit(url: string, status: number, address: string, { headers = {}, responseHeaders = [] as string[] } = {}): void {
+  visit(
+    url: string,
+    status: number,
+    address: string,
+    { headers = {}, responseHeaders = [] as string[], location = '' } = {},
+  ): void {
     const request = { method: 'GET', url, headers: { host: HOST, ...headers } } as GatewayRequest
-    const response = Object.assign(new SimulatedResponse(), { statusCode: status, headers: responseHeaders })
+    const response = Object.assign(new SimulatedResponse(), {
+      statusCode: status,
+      headers: responseHeaders,
+      location: location || undefined,
+    })
     this.traffic.began(SHOP, request, response as unknown as ServerResponse, address)
     this.traffic.forwarded(response as unknown as ServerResponse, 'w1')
     response.end()
@@ -215,6 +238,13 @@ export class TrialWorld {
     }
     this.#output.push(line)
     if (level !== 'INFO') this.#problems.count(line as LogLine)
+  }
+
+  /** Lets a service log an exception. */
+  logError(service: string, message: string, error: Error): void {
+    const fieldsJson = JSON.stringify({ error: { name: error.name, message: error.message, stack: error.stack } })
+    const line = { logger: `Service.${service}`, level: 'ERROR', message, timeMs: this.clock.wallMs(), fieldsJson }
+    this.#log.push(line as LogLine)
   }
 
   crash(service: string, ranMs: number, fields: object = {}): void {

@@ -166,7 +166,79 @@ test('a client that keeps failing while the others succeed is only reported', as
   })
 
   assert.match(paragraphOf(world.findings[0] as Finding), /^Since revision 2, GET \/checkout fails 62 %.*too weak/)
-  assert.deepEqual(world.blamed, [])
+  assert.deepEqual(world.failed, [])
+})
+
+test('a revision that fails its only client stays failed, as does one that keeps that, but not a good rollback', async () => {
+  const world = await TrialWorld.open()
+  const order = (seconds: number, status: number, stepS: number) =>
+    world.run(seconds, () => world.request('/orders', status, '192.0.2.9'), stepS)
+  await order(200, 200, 10)
+  await world.change()
+  await order(90, 500, 1)
+  assert.deepEqual([world.failed, world.blamed, world.undone], [[2], [], []])
+  assert.match(world.failureOf(2).remedy, /p2p rollback shop$/)
+
+  await world.change({ changedServices: ['worker'] })
+  await order(30, 500, 1)
+  assert.match(world.failureOf(3).detail, /failing since revision 2/)
+
+  // The last failures are reported after the rollback.
+  await world.change({ kind: 'rollback', rollbackTo: 1 })
+  await order(4, 500, 1)
+  await world.run(25)
+  assert.deepEqual(world.findings, [])
+
+  await world.electLeader()
+  await order(120, 200, 1)
+  assert.deepEqual(world.failed, [3, 2])
+})
+
+test('a problem names the exception, rather than the error that its caller was given', async () => {
+  const world = await afterChange(MANUAL)
+  const relayed = new Error(`worker/place failed on node w1. For details, run: p2p logs --trace ${'a1'.repeat(16)}`)
+  await world.run(60, () => {
+    for (const visitor of VISITORS) world.request('/checkout', 500, visitor)
+    world.logError('worker', 'Method failed', new TypeError('price is undefined'))
+    for (const message of ['GET /checkout failed', 'Request failed']) world.logError('web', message, relayed)
+  })
+  assert.equal(world.findings[0]?.reason, 'The app logged: TypeError: price is undefined')
+})
+
+test('the problem of a failed method ends soon after its fix, even without calls or with one more failure', async () => {
+  const world = await TrialWorld.open()
+  await world.run(120, () => world.call('reserve', false))
+  await world.change(MANUAL)
+  await world.run(90, () => world.call('reserve', true))
+  assert.equal(world.findings[0]?.cause, 'trial-failed')
+
+  await world.change(MANUAL)
+  await world.run(35, (passedS) => passedS === 12 && world.call('reserve', true))
+  assert.deepEqual([world.failed, world.findings], [[2], []])
+})
+
+test('a route that redirects elsewhere is reported, and its fix is not', async () => {
+  const world = await TrialWorld.open()
+  const signIn = (location: string) =>
+    world.run(90, (passedS) => world.visit('/session', 302, `203.0.113.${passedS % 20}`, { location }))
+  await signIn('https://shop.example/orders/17')
+  await world.change()
+  await signIn('/orders/18?welcome')
+  assert.deepEqual(
+    world.findings.map(({ title }) => title),
+    [],
+  )
+
+  await world.change()
+  await signIn('login?token=secret')
+  assert.deepEqual(
+    world.findings.map(({ title }) => title),
+    ['GET /session now redirects to /login on shop.example'],
+  )
+
+  await world.change()
+  await signIn('/orders/19')
+  assert.deepEqual([world.findings, world.failed], [[], []])
 })
 
 test('a client that provokes crashes undoes nothing, even if everyone gets errors', async () => {

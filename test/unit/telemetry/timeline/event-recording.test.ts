@@ -146,10 +146,10 @@ test("lists a removal and changes to unused data among the service's events", ()
     outcome: 'succeeded',
     who: 'person:ada',
   } as const
-  recordAuditEvent(told, { ...record, act: 'DELETE /api/deployments/{service}', target: 'hello' })
+  recordAuditEvent(told, { ...record, act: 'DELETE /api/deployments/{service}', target: 'hello', service: 'hello' })
   recordAuditEvent(told, { ...record, act: 'DELETE /api/users/{name}', target: 'hello' })
   for (const act of ['POST /api/data/{service}/{id}/restore', 'DELETE /api/data/{service}/{id}'])
-    recordAuditEvent(told, { ...record, act, target: 'hello worker-1-3fa9c2d1' })
+    recordAuditEvent(told, { ...record, act, target: 'hello worker-1-3fa9c2d1', service: 'hello' })
   assert.deepEqual(
     told.events.map(({ service }) => service),
     ['hello', undefined, 'hello', 'hello'],

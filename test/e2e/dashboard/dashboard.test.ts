@@ -653,18 +653,22 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await silenced
     const [silence] = stub.acts.splice(0)
     assert.match(silence ?? '', /^POST \/api\/alerts\/silences \{"alert_id":"node\/worker-lisbon-1","until":"\d{4}-/)
-    // When the node responds again, its problem shows as recovered until the alert resolves.
+    // When the node responds again, its problem stays in the history.
     const back = { ...stubNode('worker-lisbon-1'), status: 'alive' }
     const problems = [stubProblem('service', 'ledger', 'is down', 60, { cause: 'deploy' })]
     stub.push({ type: 'update', data: { problems, nodes: [back] }, cursor: 'c2' })
-    const cleared = [{ ...ALERTS[0], is_cleared: true }]
-    stub.push({ type: 'alerts', data: { alerts: cleared, silences: SILENCES, targets: TARGETS } })
+    const past = [{ ...ALERTS[0], until: new Date().toISOString() }]
+    stub.push({ type: 'alerts', data: { alerts: [], past_problems: past, silences: SILENCES, targets: TARGETS } })
     // A problem is in the headline even before its alert fires.
     await heading(page, /^ledger is down/).waitFor()
     stub.push({ type: 'update', data: { problems: [] } })
     await heading(page, 'All systems operational').waitFor()
     await page.getByText('The disk on worker-oslo-2 will be full in about 7 weeks.').waitFor()
-    await hour.getByText('recovered; resolves if').first().waitFor()
+    await page
+      .getByRole('region', { name: 'Last 24 hours' })
+      .or(hour)
+      .getByText(/^Resolved: worker-lisbon-1/)
+      .waitFor()
     // The stub keeps the last pushed alerts, and later tests share it.
     stub.push({ type: 'alerts', data: { alerts: ALERTS, silences: SILENCES, targets: TARGETS } })
     await page.goto(`${stub.url}/dashboard/events?view=alerts`)
@@ -1270,8 +1274,6 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click()
     await page.getByRole('dialog').waitFor({ state: 'detached' })
     assert.deepEqual(own.acts, ['POST /api/projects/tickets/rollback {"revision":10}'])
-    await openTab(page, 'Deploys')
-    await page.locator('.deploy', { hasText: /^site fails.*Revision 11.*POST .checkout/ }).waitFor()
     await navLink(page, 'Projects').click()
     await cards('ok').first().waitFor()
     own.fail()

@@ -28,9 +28,11 @@ export async function importScript(script: ScriptFile, { folder, sdkUrl }: LoadR
   const path = isInside ? placeOf(script.path) : join(folder, basename(script.path))
   const url = pathToFileURL(path).href + QUERY
 
-  const source = await transpile(path, script.source).catch((error: unknown) => {
+  const code = await transpile(path, script.source).catch((error: unknown) => {
     throw new SyntaxError(messageWithLocation(error, folder))
   })
+  // The script is the entry point, as under `node`. This adds no line, so its source map still holds.
+  const source = code.replace(/^(#!.*\n)?/, '$&import.meta.main = true;')
   const ownModules: Record<string, string | undefined> = {
     'p2p-core/service': sdkUrl,
     'p2p-core/script': new URL(sdkUrl.endsWith('.ts') ? '../script.ts' : 'script.js', sdkUrl).href,

@@ -71,6 +71,10 @@ interface ReadableIssue {
 /** Zod's message for a missing value, which mentions JavaScript's `undefined`. */
 const LEFT_OUT = /^Invalid input: (expected .+), received undefined$/
 
+/** A string that is a valid date has been converted, so this one is not. */
+const NO_DATE = /expected date, received string$/
+const DATE_ADVICE = '$&. Send an ISO 8601 date, or a time with its zone, such as 2030-01-31T12:00:00Z'
+
 export function readableIssue(issue: SchemaIssue): ReadableIssue {
   let path = ''
   for (const part of issue.path ?? []) {
@@ -78,7 +82,7 @@ export function readableIssue(issue: SchemaIssue): ReadableIssue {
     if (typeof key === 'number') path += `[${key}]`
     else path += path === '' ? String(key) : `.${String(key)}`
   }
-  return { path, message: issue.message.replace(LEFT_OUT, 'is missing, $1') }
+  return { path, message: issue.message.replace(LEFT_OUT, 'is missing, $1').replace(NO_DATE, DATE_ADVICE) }
 }
 
 export function issuesText(issues: readonly SchemaIssue[]): string {

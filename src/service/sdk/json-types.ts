@@ -45,12 +45,14 @@ type ReceivedParts<T> = unknown extends T
         ? ReceivedArray<T>
         : { [Key in keyof T as SentKey<T, Key>]: ReceivedOrAbsent<T[Key]> }
 
-/** TypeScript evaluates `Item[]` lazily, which a recursive type needs. Only a tuple is mapped. */
+/** TypeScript evaluates `Item[]` lazily, which a recursive type needs. Only a tuple is mapped, and only if it changes, which keeps a brand. */
 type ReceivedArray<T extends readonly unknown[]> = number extends T['length']
   ? T extends readonly [unknown, ...unknown[]]
     ? { [Key in keyof T]: Received<T[Key]> }
     : Received<T[number]>[]
-  : { [Key in keyof T]: Received<T[Key]> }
+  : T extends readonly Scalar[]
+    ? T
+    : { [Key in keyof T]: Received<T[Key]> }
 
 type SentKey<T, Key extends keyof T> = Key extends symbol
   ? never

@@ -81,7 +81,7 @@ test('a script runs as a service of its project', async (t) => {
       import { cents } from '../ledger/lib/money'
       import { text } from 'node:stream/consumers'
       enum Mode { Dry }
-      console.log(twice(cents), Mode.Dry, process.env.REGION, config.days, Object.keys(secrets)[0], ...process.argv.slice(2), await text(process.stdin))`
+      if (import.meta.main) console.log(twice(cents), Mode.Dry, process.env.REGION, config.days, Object.keys(secrets)[0], ...process.argv.slice(2), await text(process.stdin))`
     await prints('200 0 eu 7 KEY --dry a b', 'shop-ledger', 'shop/scripts/fix.ts', source, {
       args: ['--dry', 'a'],
       input: 'b',

@@ -11,6 +11,6 @@ if __name__ == "__main__":
     folder = os.getcwd()
     cls = _import_service(folder)
     methods = [Method(cls, name, it, folder).describe() for name, it in marked_methods(cls).items()]
-    print("\nP2P_METHODS", json.dumps(methods), flush=True)
+    print("\np2p-methods:", json.dumps(methods), flush=True)
     # The service's modules may have left threads.
     os._exit(0)

@@ -25,4 +25,4 @@ const described = methods.map(({ name, options }) => {
   return { name, description, params, result, item, stream: isStream, on: topics }
 })
 // The service's modules may have left timers or connections.
-process.stdout.write(`\nP2P_METHODS ${JSON.stringify(described)}\n`, () => process.exit(0))
+process.stdout.write(`\np2p-methods: ${JSON.stringify(described)}\n`, () => process.exit(0))

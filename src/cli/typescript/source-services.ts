@@ -14,7 +14,7 @@ const LOAD_MS_MAX = 60_000
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20
 const ERROR_LINES_MAX = 20
 const PROCESSES_MAX = 4
-const METHODS = /^P2P_METHODS (.*)$/m
+const METHODS = /^p2p-methods: (.*)$/m
 
 /** The node adds these to every service. */
 const ADDED_METHODS = ['ping', 'get_service_info'].map((name) => ({ name, description: '', params: null, result: {} }))

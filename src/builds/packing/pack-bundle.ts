@@ -366,9 +366,11 @@ async function serviceFiles(
   if (main === undefined && site !== undefined) {
     return selectFiles(folder, manifest['files'] ?? (isWholeSite(manifest) ? undefined : [site]), [], { ignored })
   }
-  const used = main === undefined ? new Map() : usedPackages(join(folder, main))
-  const ofRelease =
-    release === undefined ? [] : [...releaseCommandPackages(folder, release), ...releaseCommandImports(folder, release)]
+  const used = new Map([
+    ...(release === undefined ? [] : releaseCommandImports(folder, release)),
+    ...(main === undefined ? [] : usedPackages(join(folder, main))),
+  ])
+  const ofRelease = release === undefined ? [] : releaseCommandPackages(folder, release)
   const names = new Set([...dependenciesOf(readPackageJson(folder)), ...used.keys(), ...ofRelease])
   const selection = await selectFiles(folder, manifest['files'], names, { provided: SDK_PACKAGE, ignored })
   if (main === undefined || !selection.files.has(main)) {

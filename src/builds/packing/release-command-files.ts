@@ -26,8 +26,9 @@ export function releaseCommandPackages(folder: string, command: string): string[
 }
 
 /** Returns the packages that are imported by the scripts which a release command names. */
-export function releaseCommandImports(folder: string, command: string): string[] {
-  return wordsOf([expandScript(folder, command)])
-    .filter((word) => isModule(word) && !word.includes('node_modules/') && statsOf(folder, word)?.isFile())
-    .flatMap((script) => [...usedPackages(join(folder, script)).keys()])
+export function releaseCommandImports(folder: string, command: string): ReturnType<typeof usedPackages> {
+  const scripts = wordsOf([expandScript(folder, command)]).filter(
+    (word) => isModule(word) && !word.includes('node_modules/') && statsOf(folder, word)?.isFile(),
+  )
+  return new Map(scripts.flatMap((script) => [...usedPackages(join(folder, script))]))
 }

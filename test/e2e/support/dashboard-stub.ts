@@ -1114,6 +1114,13 @@ function calmAnswers(): Record<string, unknown> {
   const payments = {
     ...PAYMENTS_STATUS,
     ...rest,
+    healthy: 1,
+    instances: PAYMENTS_STATUS.instances.map((each) => ({
+      ...each,
+      state: 'running',
+      health: 'healthy',
+      reason: undefined,
+    })),
     deployment: { ...PAYMENTS_STATUS.deployment, at_ms: NOW_MS - 21_000_000 },
   }
   return {

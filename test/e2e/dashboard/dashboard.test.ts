@@ -667,7 +667,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page
       .getByRole('region', { name: 'Last 24 hours' })
       .or(hour)
-      .getByText(/^Resolved: worker-lisbon-1/)
+      .getByText(/^Resolved: Node worker-lisbon-1/)
       .waitFor()
     // The stub keeps the last pushed alerts, and later tests share it.
     stub.push({ type: 'alerts', data: { alerts: ALERTS, silences: SILENCES, targets: TARGETS } })

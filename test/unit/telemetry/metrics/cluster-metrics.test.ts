@@ -230,9 +230,12 @@ test('bounds the call graph and service list when a node reports bogus names', (
     { from: 'c1', to: 'w1', calls_per_s: 1 },
     { from: 'c1', to: 'w2', calls_per_s: 1 },
   ])
-  const services = metrics.services()
-  assert.equal(services.length, 2_048)
-  assert.ok(services.some(({ name }) => name === 'honest'))
+  assert.equal(metrics.stats().total_services, 2_048)
+  assert.deepEqual(
+    metrics.services().map(({ name }) => name),
+    ['shop'],
+    "only the members' records name services",
+  )
 })
 
 test('drops invalid service and node names from a report', () => {

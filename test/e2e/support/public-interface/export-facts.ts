@@ -14,7 +14,6 @@ import {
   type Type,
 } from 'typescript/sync'
 import type { Facts } from './facts.ts'
-import { SCRIPT_RUNTIME } from '../../../../src/service/sdk/symbols.ts'
 
 interface PackageFile {
   exports: Record<string, string | { types: string; default: string }>
@@ -43,9 +42,6 @@ const COMPILER_OPTIONS = {
 export async function addExportFacts(facts: Facts, program: string): Promise<void> {
   const { exports } = JSON.parse(readFileSync(join(program, 'package.json'), 'utf8')) as PackageFile
   const declarations = new Map<string, string>()
-  // `p2p-core/script` refuses to load without the service that a script runs as.
-  Object.assign(globalThis, { [SCRIPT_RUNTIME]: { events: { publish() {} } } })
-
   for (const [path, target] of Object.entries(exports)) {
     const entry = `p2p-core${path.slice(1)}`
     facts.offer('export', entry)

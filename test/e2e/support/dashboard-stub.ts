@@ -410,6 +410,11 @@ const WHY_SHOP = {
       message: 'heap out of memory',
     },
   ],
+  parts: {
+    symptom: 'On worker-oslo-1: killed: out of memory.',
+    evidence: [],
+    next_step: 'Raise limits.memoryMb in manifest.json and redeploy.',
+  },
   remedy: 'Raise limits.memoryMb in manifest.json and redeploy.',
 }
 const WHY_PAYMENTS = {

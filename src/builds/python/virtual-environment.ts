@@ -1,4 +1,4 @@
-/* Decides whether a developer's virtual environment can stand in for the packages that a node would install. */
+/* Decides whether a developer's virtual environment can replace the packages that a node would install. */
 import { globSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'

@@ -52,7 +52,7 @@ export async function serveResets(reset: () => Promise<unknown>): Promise<Listen
   return { ...listener, address: `${listener.port} ${secret}` }
 }
 
-/** Stands in for a PostgreSQL that does not run, and gives each client the reason as its error. */
+/** Listens on the port of a PostgreSQL that does not run, and gives each client the reason as its error. */
 export function refuseClients(port: number, reason: string, onClient: () => void): Promise<Listener> {
   // An ErrorResponse, with the code for "cannot connect now".
   const fields = Buffer.from(`SFATAL\0C57P03\0M${reason}\0\0`)

@@ -20,7 +20,7 @@ const OF_MACHINE =
 /** Variables that usually go with a database's address, such as its name. */
 const OF_DATABASE = /^(PG|POSTGRES_|DB_|DATABASE_)/
 
-/** A server that stands in for a service of the project. */
+/** A server that replaces a service of the project. */
 export interface StandIn {
   key: string
   nameInCluster: string

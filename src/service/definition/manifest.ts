@@ -202,7 +202,7 @@ const MANIFEST = z
     renamedFrom: z.string().max(255).optional(),
     /** Whether main.py is the service's code. @hidden Set by detection. */
     pythonService: z.literal(true).optional(),
-    /** Whether `exec` only stands in for a TypeScript service that has yet to be built. @hidden Set by packing. */
+    /** Whether `exec` is only a placeholder for a TypeScript service that has yet to be built. @hidden Set by packing. */
     typeScriptService: z.literal(true).optional(),
     /** Overrides the version in the code. Up to 64 characters. */
     version: z.string().min(1).max(64).optional(),

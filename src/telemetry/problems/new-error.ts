@@ -2,7 +2,7 @@ import { errorLines } from '../../base/services/error-lines.ts'
 import { isAppLine, type LogLine, type LogReader } from '../contract/log-line.ts'
 
 const LINES_MAX = 60
-/** What a caller is told when a method throws. The exception itself is in the log of that method's service. */
+/** The error that a caller receives when a method throws. The exception itself is in the log of that method's service. */
 const RELAYED = / failed on node \S+ For details| failed because a nested call failed/
 
 /**

@@ -1,7 +1,7 @@
 /*
  * Compares a Python method on a real, sandboxed node with the same function in FastAPI, on uvicorn with uvloop and httptools. Both validate
- * their input and output, in one Python process. The method is called by another service, and over HTTPS with a token.
- * It is open to viewers, because a user's call of any other method waits for the audit log.
+ * their input and output, in one Python process. The method is called by another service, and by a user over HTTPS. It has the default role,
+ * so each of the user's calls is in the audit log. A copy of it is open to viewers, and is therefore not audited.
  *   node --conditions=source bench/python.ts [--rounds 5] [--seconds 2] [--in-flight 32]
  */
 import './support/prepare.ts'
@@ -31,6 +31,8 @@ const { values: flags } = parseArgs({
 })
 const SECONDS = Number(flags.seconds)
 const IN_FLIGHT = Number(flags['in-flight'])
+const FOR_VIEWERS = 'over HTTPS, open to viewers'
+const DEFAULT_ROLE = 'over HTTPS, with the default role'
 const PARAMS = { order: { id: 12_345, customer: 'Ada Lovelace', items: ['lamp', 'chair', 'desk'], price: 129.5 } }
 
 const ORDER = `from dataclasses import dataclass
@@ -45,8 +47,12 @@ class Order:
 const SERVICE = `from layers.service import BaseService, service_method
 ${ORDER}
 class Run(BaseService):
-    @service_method(required_role="viewer")
+    @service_method()
     async def echo(self, order: Order) -> Order:
+        return order
+
+    @service_method(required_role="viewer")
+    async def view(self, order: Order) -> Order:
         return order
 `
 const FASTAPI = `from fastapi import Body, FastAPI
@@ -121,13 +127,20 @@ await withCleanup(async (t) => {
   )
 
   const driven = { params: PARAMS, inFlight: IN_FLIGHT, seconds: SECONDS }
-  const rpc = { jsonrpc: '2.0', id: 1, method: 'orders/echo', params: PARAMS }
   const openTls = () => connectTls({ host: '127.0.0.1', port: cluster.port, ca: api.caCertificate })
+  const asUser = (method: string): Promise<number> =>
+    hammer(
+      openTls,
+      '/rpc',
+      { jsonrpc: '2.0', id: 1, method, params: PARAMS },
+      `authorization: Bearer ${api.accessToken}\r\n`,
+    )
   const ways = {
     FastAPI: () => hammer(() => connect(port, '127.0.0.1'), '/echo', PARAMS),
     'from a service': async () =>
       Number(await callMethod(api, { method: 'driver/run', params: driven, timeoutMs: 60_000 })),
-    'over HTTPS': () => hammer(openTls, '/rpc', rpc, `authorization: Bearer ${api.accessToken}\r\n`),
+    [FOR_VIEWERS]: () => asUser('orders/view'),
+    [DEFAULT_ROLE]: () => asUser('orders/echo'),
   }
 
   const rates = new Map(Object.keys(ways).map((name) => [name, [] as number[]]))
@@ -146,11 +159,11 @@ await withCleanup(async (t) => {
     startsMs.push(performance.now() - beginMs)
   }
 
-  const baseline = rates.get('FastAPI') ?? []
-  for (const [name, values] of rates) {
-    const ratios = values.map((value, round) => value / (baseline[round] ?? NaN))
-    console.log(`${name}: ${spread(values, 0)} calls a second, ratio ${spread(ratios, 2)}`)
-  }
+  const ratio = (name: string, baseline: string): string =>
+    spread(rates.get(name)?.map((rate, round) => rate / (rates.get(baseline)?.[round] ?? NaN)) ?? [], 2)
+  for (const [name, values] of rates)
+    console.log(`${name}: ${spread(values, 0)} calls a second, ratio ${ratio(name, 'FastAPI')}`)
+  console.log(`The default role against the viewers' method: ${ratio(DEFAULT_ROLE, FOR_VIEWERS)}`)
   console.log(`From a restart to the first response: ${spread(startsMs, 0)} ms`)
   console.log(`Load average: ${loadavg()[0]?.toFixed(1)}`)
 })

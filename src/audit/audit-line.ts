@@ -21,10 +21,8 @@ export interface AuditLine {
  * key, nobody can modify, remove, insert or reorder lines without being detected.
  */
 export function encodeLine(record: AuditRecord, previousMac: string, key: Uint8Array): AuditLine {
-  const bounded = Object.fromEntries(
-    Object.entries(record).map(([name, value]) => [name, typeof value === 'string' ? cut(value) : value]),
-  )
-  const json = JSON.stringify(bounded)
+  const whole = JSON.stringify(record)
+  const json = whole.length <= TEXT_LENGTH_MAX ? whole : JSON.stringify(record, cut)
   const mac = macOf(json, previousMac, key)
   return { text: `${json.slice(0, -1)},"mac":"${mac}"}\n`, mac }
 }
@@ -54,6 +52,6 @@ function macOf(json: string, previousMac: string, key: Uint8Array): string {
 }
 
 /** Truncates an untrusted string. JSON encoding escapes its control characters. */
-function cut(text: string): string {
-  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
+function cut(_name: string, value: unknown): unknown {
+  return typeof value === 'string' && value.length > TEXT_LENGTH_MAX ? `${value.slice(0, TEXT_LENGTH_MAX)}…` : value
 }

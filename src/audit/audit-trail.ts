@@ -2,17 +2,17 @@ import type {
   AuditAction,
   AuditMirrors,
   AuditFeed,
-  AuditOutcome,
   AuditQuery,
   AuditReader,
   AuditRecord,
-  AuditSubject,
   AuditTrail,
   AuditVerdict,
+  EndAction,
 } from '../base/logging/audit.ts'
 import type { Component } from '../base/component.ts'
 import { messageOf, StorageError } from '../base/errors.ts'
 import { Listeners } from '../base/async/listeners.ts'
+import { SerialQueue } from '../base/async/serial-queue.ts'
 import type { Logger } from '../base/logging/log.ts'
 import { type Clock, MINUTE_MS, type Timer } from '../base/time.ts'
 import { StoredAuditMirrors } from './audit-mirrors.ts'
@@ -37,8 +37,12 @@ export interface AuditOptions {
 
 const FILE_BYTES_MAX = 8 * 1_024 * 1_024
 const FILES_MAX = 128
-/** Maximum number of records waiting for the disk. */
+/** Maximum number of records waiting for the disk. The outcomes of actions that have begun are accepted beyond it. */
 const WAITING_MAX = 4_096
+/** Maximum number of records in one write, because encoding them blocks the event loop. */
+const GROUP_MAX = 256
+/** How long an outcome waits for the sync of another record. With a sync of its own, it would delay its user's next action. */
+const OUTCOME_SYNC_DELAY_MS = 10
 const NOTICE = { phase: 'notice', act: 'audit', who: 'system' } as const
 
 interface Waiting {
@@ -48,8 +52,8 @@ interface Waiting {
 }
 
 /**
- * A node's audit log. Each line is chained to the previous one with a key from the vault. Records that arrive while the disk is busy
- * share one sync.
+ * A node's audit log. Each line is chained to the previous one with a key from the vault. Records that arrive during a write share the next
+ * write, and likewise for syncs. Writing continues during a sync.
  */
 export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Component {
   readonly name = 'audit'
@@ -60,6 +64,10 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
   readonly #isRestored: boolean
   #waiting: Waiting[] = []
   #writing: Promise<void> | undefined
+  /** Records that are written, with their number and time. */
+  #unsynced: (Waiting & { record: AuditRecord })[] = []
+  readonly #syncs = new SerialQueue()
+  #syncTimer: Timer | undefined
   readonly #listeners = new Listeners<[record: AuditRecord]>()
   readonly #refusals = new RefusalBudget()
   #minute: Timer | undefined
@@ -93,21 +101,19 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
     if (this.#writer.ended) return
     this.#endMinute()
     await this.#writing
+    await this.#sync()
     await this.#writer.close()
   }
 
-  async begin(action: AuditAction): Promise<(outcome: AuditOutcome, detail?: string, subject?: AuditSubject) => void> {
+  async begin(action: AuditAction): Promise<EndAction> {
     const intent = await this.#append({ ...action, phase: 'intent' })
-    let isEnded = false
-    return (outcome, detail, subject) => {
-      if (isEnded) return
-      isEnded = true
-      this.#write({ ...action, ...subject, phase: 'outcome', intent, outcome, detail })
-    }
+    let ended: Promise<unknown> | undefined
+    return (outcome, detail, subject) =>
+      (ended ??= this.#write({ ...action, ...subject, phase: 'outcome', intent, outcome, detail }))
   }
 
   refused(action: AuditAction, detail: string, outcome: 'refused' | 'failed' = 'refused'): void {
-    if (this.#takeRefusal(action)) this.#write({ ...action, phase: 'outcome', outcome, detail })
+    if (this.#takeRefusal(action)) void this.#write({ ...action, phase: 'outcome', outcome, detail })
   }
 
   onRecord(listener: (record: AuditRecord) => void): () => void {
@@ -125,9 +131,9 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
     return verifyRecords(place, { lastSeq, isBeingWritten: (path) => this.#writer.isWriting(path), signal })
   }
 
-  /** Appends a record without waiting for it. */
-  #write(record: NewRecord): void {
-    this.#append(record).catch((error: unknown) => {
+  /** Appends a record that no action depends on. Never rejects. */
+  #write(record: NewRecord): Promise<unknown> {
+    return this.#append(record).catch((error: unknown) => {
       this.#log.error('Failed to write audit record', {
         act: record.act,
         who: record.who,
@@ -136,9 +142,10 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
     })
   }
 
+  /** Resolves once the record is synced, or for the outcome of an action, once it is written. */
   #append(record: NewRecord): Promise<number> {
     if (this.#writer.ended) return Promise.reject(this.#writer.ended)
-    if (this.#waiting.length >= WAITING_MAX) {
+    if (this.#waiting.length + this.#unsynced.length >= WAITING_MAX && !endsAction(record)) {
       return Promise.reject(
         new StorageError(
           'P2P_STORAGE_OVERLOADED',
@@ -153,15 +160,12 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
   }
 
   async #drain(): Promise<void> {
-    // Wait a microtask, so that records from the same tick share one sync.
+    // Wait a microtask, so that records from the same tick share one write.
     await Promise.resolve()
     while (this.#waiting.length > 0) {
-      const group = this.#waiting
-      this.#waiting = []
+      const group = this.#waiting.splice(0, GROUP_MAX)
       try {
-        const written = await this.#writer.append(group.map(({ record }) => record))
-        for (const record of written) this.#listeners.emit(record)
-        for (const [index, { seq }] of written.entries()) group[index]?.resolve(seq)
+        this.#onWritten(group, await this.#writer.append(group.map(({ record }) => record)))
       } catch (error) {
         for (const { reject } of group) reject(error)
       }
@@ -170,8 +174,37 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
     this.#writing = undefined
   }
 
+  #onWritten(group: readonly Waiting[], records: readonly AuditRecord[]): void {
+    for (const [index, record] of records.entries()) {
+      const { resolve, reject } = group[index] as Waiting
+      this.#unsynced.push({ record, resolve, reject })
+      if (endsAction(record)) resolve(record.seq)
+    }
+
+    if (records.every(endsAction)) this.#syncTimer ??= this.#clock.after(OUTCOME_SYNC_DELAY_MS, () => void this.#sync())
+    else void this.#sync()
+  }
+
+  /** Syncs the records that have been written. Never rejects. */
+  #sync(): Promise<void> {
+    this.#syncTimer?.cancel()
+    this.#syncTimer = undefined
+
+    return this.#syncs.runMerged(async () => {
+      const group = this.#unsynced.splice(0)
+      if (group.length === 0) return
+      try {
+        await this.#writer.sync()
+        for (const { record } of group) this.#listeners.emit(record)
+        for (const { record, resolve } of group) resolve(record.seq)
+      } catch (error) {
+        for (const { reject } of group) reject(error)
+      }
+    })
+  }
+
   #notice(detail: string): void {
-    this.#write({ ...NOTICE, detail })
+    void this.#write({ ...NOTICE, detail })
   }
 
   /** @returns false if the refusal is only counted, to be recorded in a summary at the end of the minute */
@@ -186,6 +219,10 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
     this.#minute = undefined
     for (const detail of this.#refusals.end()) this.#notice(detail)
   }
+}
+
+function endsAction({ intent }: NewRecord): boolean {
+  return intent !== undefined
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { AuditRecord } from '../base/logging/audit.ts'
-import { fromBase64Url, toBase64Url, utf8 } from '../base/binary/bytes.ts'
+import { SerialQueue } from '../base/async/serial-queue.ts'
+import { fromBase64Url, toBase64Url } from '../base/binary/bytes.ts'
 import { type ControlStore, getJson, jsonValue } from '../base/store/control-store.ts'
 import { messageOf, StorageError } from '../base/errors.ts'
 import type { Files, OpenFile } from '../base/files.ts'
@@ -49,7 +50,7 @@ interface Head {
 interface OpenAuditFile {
   facts: AuditFile
   open: OpenFile
-  /** Offset after the last durable record. */
+  /** Offset after the last record. */
   end: number
 }
 
@@ -59,6 +60,10 @@ export class AuditWriter {
   readonly #options: AuditWriterOptions
   #key: Uint8Array = new Uint8Array()
   #head: Head = { seq: 0, mac: FIRST_MAC }
+  /** The last record that this process has synced. */
+  #syncedHead: Head | undefined
+  /** Only one of two concurrent syncs would hear of a failure. */
+  readonly #syncs = new SerialQueue()
   #file: OpenAuditFile | undefined
   #headTimer: Timer | undefined
   #headWriting: Promise<void> = Promise.resolve()
@@ -74,7 +79,7 @@ export class AuditWriter {
     return this.#ended
   }
 
-  /** Number of the last durable record. */
+  /** Number of the last record. */
   get lastSeq(): number {
     return this.#head.seq
   }
@@ -119,32 +124,58 @@ export class AuditWriter {
     this.#file = undefined
   }
 
-  /** Writes and syncs records. Calls must not overlap. @returns the records as stored @throws {StorageError} */
+  /**
+   * Writes records, which then survive the end of this process. Calls must not overlap, but they may overlap with {@link sync}.
+   * @returns the records as stored
+   * @throws {StorageError}
+   */
   async append(records: readonly NewRecord[]): Promise<AuditRecord[]> {
     if (this.#ended) throw this.#ended
+
     const file = await this.#currentFile()
+    if (file.end === 0) {
+      // The first line is synced alone, so that a file torn by a power failure still shows which records it holds.
+      await this.#appendTo(file, [{ ...NEW_FILE, previous: this.#head.mac }], FIRST_MAC)
+      await this.sync()
+    }
+    return this.#appendTo(file, records, this.#head.mac)
+  }
+
+  /** Makes the records that have been written survive a power failure. @throws {StorageError} */
+  sync(): Promise<void> {
+    return this.#syncs.run(async () => {
+      if (this.#ended) throw this.#ended
+
+      const head = this.#head
+      if (!this.#file || head === this.#syncedHead) return
+      await this.#syncFile(this.#file)
+
+      this.#syncedHead = head
+      this.#headTimer ??= this.#needs.clock.after(HEAD_DELAY_MS, () => {
+        this.#headTimer = undefined
+        this.#headWriting = this.#writeHead()
+      })
+    })
+  }
+
+  async #appendTo(file: OpenAuditFile, records: readonly NewRecord[], previousMac: string): Promise<AuditRecord[]> {
     const time = new Date(this.#needs.clock.wallMs()).toISOString()
-    let { seq, mac } = this.#head
+    const placed = records.map((record, index) => ({ seq: this.#head.seq + index + 1, time, ...record }))
+
+    let mac = previousMac
     let text = ''
-    const add = (record: NewRecord, previousMac: string): AuditRecord => {
-      const placed = { seq: ++seq, time, ...record }
-      const line = encodeLine(placed, previousMac, this.#key)
+    for (const record of placed) {
+      const line = encodeLine(record, mac, this.#key)
       text += line.text
       mac = line.mac
-      return placed
     }
-    if (file.end === 0) add({ ...NEW_FILE, previous: mac }, FIRST_MAC)
-    const placed = records.map((record) => add(record, mac))
-    await this.#writeDurably(file, utf8(text))
-    this.#head = { seq, mac }
-    this.#headTimer ??= this.#needs.clock.after(HEAD_DELAY_MS, () => {
-      this.#headTimer = undefined
-      this.#headWriting = this.#writeHead()
-    })
+
+    await this.#write(file, Buffer.from(text))
+    this.#head = { seq: this.#head.seq + placed.length, mac }
     return placed
   }
 
-  async #writeDurably(file: OpenAuditFile, bytes: Uint8Array): Promise<void> {
+  async #write(file: OpenAuditFile, bytes: Uint8Array): Promise<void> {
     const { path } = file.facts
     try {
       await file.open.write(file.end, bytes)
@@ -154,16 +185,19 @@ export class AuditWriter {
       const message = `Cannot write to the audit log ${path}: ${messageOf(error)}. Privileged actions are blocked until the log is writable. Free some space: run p2p nodes free-space NODE, or delete the file "reserve" in that node's state directory`
       throw new StorageError('P2P_STORAGE_FULL', message, {}, { cause: error })
     }
+    file.end += bytes.length
+  }
+
+  async #syncFile(file: OpenAuditFile): Promise<void> {
     try {
       await file.open.sync()
     } catch (error) {
       // After a failed sync the disk content is unknown and a second sync may falsely succeed, so block all further privileged actions.
-      const message = `Failed to sync the audit log ${path}: ${messageOf(error)}`
+      const message = `Failed to sync the audit log ${file.facts.path}: ${messageOf(error)}`
       this.#ended = new StorageError('P2P_STORAGE_FAILED', message, {}, { cause: error })
       this.#needs.log.critical('Audit log disk failed; privileged actions are blocked', { error })
       throw this.#ended
     }
-    file.end += bytes.length
   }
 
   async #currentFile(): Promise<OpenAuditFile> {
@@ -171,8 +205,10 @@ export class AuditWriter {
     const { directory, fileBytesMax } = this.#options
     if (this.#file && this.#file.end < fileBytesMax) return this.#file
     const next = auditFile(directory, (this.#file?.facts.number ?? 0) + 1)
-    await this.#file?.open.close()
+    await this.sync()
+    const full = this.#file
     this.#file = { facts: next, open: await files.open(next.path, 'wx'), end: 0 }
+    await full?.open.close()
     await files.syncDirectory(directory)
     await this.#dropOldest()
     return this.#file
@@ -188,7 +224,7 @@ export class AuditWriter {
   }
 
   /**
-   * Finds the position for the next record. Removes any incomplete line that a crash left behind, and starts a new file if the last file fails
+   * Finds the position for the next record. Removes any incomplete write that a crash left behind, and starts a new file if the last file fails
    * verification.
    * @param knownSeq the last record that is known to have been durable
    */
@@ -200,18 +236,14 @@ export class AuditWriter {
     let head: Head = { seq: 0, mac: FIRST_MAC }
     let end = 0
     let problem: string | undefined
-    let isTorn = false
     for await (const { text, end: lineEnd, isWhole } of readLines(files, last.path)) {
       if (!isWhole) break
       const decoded = decodeLine(text, end === 0 ? FIRST_MAC : head.mac, this.#key)
-      // A power failure can save the end of a write without its start, which then reads as zeros.
-      if (!decoded && !isTorn && head.seq >= knownSeq && text.includes('\0')) {
-        isTorn = true
-        continue
-      }
-      if (isTorn || !decoded?.isChained)
+      // A power failure can save a part of the unsynced records without an earlier part, which then reads as zeros.
+      if (!decoded && head.seq >= knownSeq && text.includes('\0')) break
+      if (!decoded?.isChained)
         problem ??= `${last.path} was changed: the data after record ${head.seq} failed verification`
-      if (isTorn || !decoded) break
+      if (!decoded) break
       head = { seq: decoded.record.seq, mac: decoded.mac }
       end = lineEnd
     }
@@ -238,9 +270,10 @@ export class AuditWriter {
 
   async #writeHead(): Promise<void> {
     await this.#headWriting
+    if (!this.#syncedHead) return
     try {
       await this.#needs.store.transact({
-        operations: [{ type: 'put', key: HEAD_ENTRY, value: jsonValue(this.#head) }],
+        operations: [{ type: 'put', key: HEAD_ENTRY, value: jsonValue(this.#syncedHead) }],
       })
     } catch (error) {
       this.#needs.log.warning('Failed to save the audit log position in the vault', {

@@ -51,10 +51,10 @@ async function deployAudited(
   const end = await audit.begin({ act: 'PUT /api/projects/{project}', who: by, target: request.project })
   try {
     const { operation } = await projects.deploy(request, steps, by)
-    end('succeeded', plan.unlisted.length > 0 ? `prunes ${plan.unlisted.join(', ')}` : undefined)
+    void end('succeeded', plan.unlisted.length > 0 ? `prunes ${plan.unlisted.join(', ')}` : undefined)
     return operation
   } catch (error) {
-    end('failed', codeOf(error))
+    void end('failed', codeOf(error))
     throw error
   }
 }

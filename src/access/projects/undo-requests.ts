@@ -95,9 +95,9 @@ export async function undoAutomatically(
     const reason = `automatic undo of revision ${number}, which failed its trial`
     const { operation } = await projects.deploy({ ...request, reason, afterRevision }, steps, AUTOMATIC)
     if (!operation) throw new DeployError('P2P_DEPLOY_REFUSED', 'no service runs with that change')
-    end('succeeded', `revision ${number}`)
+    void end('succeeded', `revision ${number}`)
   } catch (error) {
-    end('failed', codeOf(error))
+    void end('failed', codeOf(error))
     if (codeOf(error) === 'P2P_DEPLOY_STALE_PROPOSAL' || codeOf(error) === 'P2P_DEPLOY_BUSY') throw busy
 
     // The project's members will read this reason.

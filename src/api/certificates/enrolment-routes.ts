@@ -73,7 +73,7 @@ export function registerEnrolmentRoutes(app: App, needs: RouteNeeds): void {
       // issued certificates records them.
       if (response.status === 'issued' && connection.peerCertificateDer === undefined) {
         const finishAction = await audit?.begin(action)
-        finishAction?.('succeeded', request.body.proof.kind === 'none' ? 'approved' : request.body.proof.kind)
+        void finishAction?.('succeeded', request.body.proof.kind === 'none' ? 'approved' : request.body.proof.kind)
       }
       return response.status === 'issued' ? reply.code(200).send(response) : reply.code(202).send(response)
     },

@@ -72,7 +72,7 @@ export async function serveAcme(
   const refusal = refusalOf(response)
   if (refusal !== undefined) audit?.refused(action, refusal)
   else if (response.status < 400 && AUDITED_ROUTES.has(route))
-    (await audit?.begin(action))?.('succeeded', String(response.status))
+    void (await audit?.begin(action))?.('succeeded', String(response.status))
   return response
 }
 

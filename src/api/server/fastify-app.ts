@@ -37,7 +37,7 @@ declare module 'fastify' {
     /** What the caller may view and change. Set with `caller`. */
     rights: Rights
     /** Records the action's outcome in the audit log. Undefined for routes that are not audited. */
-    endAct: ((outcome: AuditOutcome, detail: string, subject: AuditSubject) => void) | undefined
+    endAct: ((outcome: AuditOutcome, detail: string, subject: AuditSubject) => unknown) | undefined
     /** What an audited request says that it concerns. */
     actSubject: AuditSubject | undefined
     /** The node on which the action runs, if its handler chooses that. */
@@ -97,7 +97,7 @@ const NEAR_PATHS_MAX = 3
 class DeferredAudit {
   readonly #audit: AuditTrail
   readonly #attempt: AuditAction
-  #end: ((outcome: AuditOutcome, detail: string) => void) | undefined
+  #end: ((outcome: AuditOutcome, detail: string) => unknown) | undefined
 
   /** @param attempt the action to record if it fails */
   constructor(audit: AuditTrail, attempt: AuditAction) {

@@ -50,7 +50,7 @@ export async function acceptForward(needs: RouteNeeds, request: IncomingMessage,
     cleanups.use(watchers.take(caller))
     const connect = await forward.open(new Rights(needs, caller), cleanups)
     const end = await audit?.begin({ ...action, who })
-    end?.('succeeded', '101')
+    void end?.('succeeded', '101')
     counts.add(route, 101)
     const take = (): void => {
       const session = serveForward(socket, clock, connect)

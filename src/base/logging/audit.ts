@@ -47,14 +47,19 @@ export interface AuditRecord extends AuditAction, AuditSubject {
   previous?: string | undefined
 }
 
+/**
+ * Records the outcome of an action. Only the first call counts. Never rejects.
+ * @returns resolves once the record would survive the end of the process. It is durable a little later
+ */
+export type EndAction = (outcome: AuditOutcome, detail?: string, subject?: AuditSubject) => Promise<unknown>
+
 /** Write-ahead log of privileged actions. */
 export interface AuditTrail {
   /**
    * Records an action before it is performed. Resolves once the record is durable.
-   * @returns a function that records the outcome without waiting for the disk
    * @throws {StorageError} P2P_STORAGE_FULL, P2P_STORAGE_FAILED or P2P_STORAGE_CLOSED; the action must not be performed in that case
    */
-  begin(action: AuditAction): Promise<(outcome: AuditOutcome, detail?: string, subject?: AuditSubject) => void>
+  begin(action: AuditAction): Promise<EndAction>
   /**
    * Records an action that was not performed. Never throws or blocks. If one source causes a flood of refusals, the refusals are counted
    * instead of being recorded individually.

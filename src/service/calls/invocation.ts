@@ -1,4 +1,5 @@
 import type { IndexedItem } from '../../base/binary/swap-remove-list.ts'
+import type { EndAction } from '../../base/logging/audit.ts'
 import { Cancellation, newSpanId, type ReceivedCall, type Reply } from '../../rpc/index.ts'
 import type { NodeId, Principal, Subject } from '../../base/cluster/identity.ts'
 import type { Random } from '../../base/random.ts'
@@ -45,6 +46,8 @@ export class Invocation implements MethodCall, IndexedItem, CallCause {
   share: PeerShare | undefined
   /** Bytes that this call adds to `share`. */
   paramsBytes = 0
+  /** Set while the audit log has the call, but not its outcome. */
+  endAction: EndAction | undefined
   task: Task = NO_TASK
   /** Set on a node for an attempt of a task. It runs in place of the method, on the instance that was chosen for the attempt. */
   runAttempt: ((invocation: Invocation, reply: Reply) => void) | undefined

@@ -64,28 +64,34 @@ export function recordAuditEvent(recorder: EventRecorder, record: AuditRecord): 
   })
 }
 
-/** An identical refusal is recorded again only after this long. */
-const SAME_REFUSAL_MS = 3_600_000
-const REFUSALS_MAX = 1_000
+/** How many identical records become events in a period. */
+const REFUSAL_LIMIT = { count: 1, periodMs: 3_600_000 } as const
+const CALL_LIMIT = { count: 10, periodMs: 60_000 } as const
+const PERIODS_MAX = 1_000
 
 /**
- * Suppresses repeated refusals. A service account with a revoked token may retry every few seconds for months, which would crowd out all other
- * events. The audit log still records every refusal.
+ * Suppresses repeated refusals and calls, which would crowd out all other events. A service account with a revoked token may retry every few
+ * seconds for months, and a program may call a method thousands of times a second. The audit log still has the records.
  */
-export class RefusalDeduplicator {
-  /** The time at which each refusal was last recorded. The map is keyed by caller and action, and the oldest entry comes first. */
-  readonly #recordedMs = new Map<string, number>()
+export class RepeatFilter {
+  /** The current period of each caller, action and outcome. The oldest comes first. */
+  readonly #periods = new Map<string, { startMs: number; count: number }>()
 
   isRepeated({ outcome, who, act, target, from, detail, time }: AuditRecord): boolean {
-    if (outcome !== 'refused') return false
-    const refusal = JSON.stringify([who, act, target, from, detail])
+    const isCall = outcome !== undefined && act.startsWith('rpc ')
+    if (outcome !== 'refused' && !isCall) return false
+
+    const limit = outcome === 'refused' ? REFUSAL_LIMIT : CALL_LIMIT
+    const key = JSON.stringify([outcome, who, act, target, from, detail])
     const timeMs = Date.parse(time)
+    const period = this.#periods.get(key)
     // Use the absolute difference, so that a temporarily wrong clock does not suppress later events.
-    if (Math.abs(timeMs - (this.#recordedMs.get(refusal) ?? Number.NEGATIVE_INFINITY)) < SAME_REFUSAL_MS) return true
-    this.#recordedMs.delete(refusal)
-    this.#recordedMs.set(refusal, timeMs)
-    const [oldest] = this.#recordedMs.keys()
-    if (this.#recordedMs.size > REFUSALS_MAX && oldest !== undefined) this.#recordedMs.delete(oldest)
+    if (period && Math.abs(timeMs - period.startMs) < limit.periodMs) return ++period.count > limit.count
+
+    this.#periods.delete(key)
+    this.#periods.set(key, { startMs: timeMs, count: 1 })
+    const [oldest] = this.#periods.keys()
+    if (this.#periods.size > PERIODS_MAX && oldest !== undefined) this.#periods.delete(oldest)
     return false
   }
 }

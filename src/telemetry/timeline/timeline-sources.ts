@@ -9,7 +9,7 @@ import type { NodeId } from '../../base/cluster/identity.ts'
 import type { Member, Membership } from '../../base/cluster/member.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import { followLog } from '../logs/follow-log.ts'
-import { recordAuditEvent, RefusalDeduplicator } from './audit-events.ts'
+import { recordAuditEvent, RepeatFilter } from './audit-events.ts'
 import { recordTrustEvent } from './trust-events.ts'
 import { type DeploymentSource, recordDeploymentEvent } from './deployment-events.ts'
 import type { EventRecorder } from './event-store.ts'
@@ -44,7 +44,7 @@ export class TimelineSources implements Component {
   readonly #needs: TimelineSourcesNeeds
   readonly #log: Logger
   readonly #errors: ErrorCounter
-  readonly #refusals = new RefusalDeduplicator()
+  readonly #repeats = new RepeatFilter()
   readonly #stopped = new AbortController()
   readonly #unsubscribe: (() => void)[] = []
   /** Members whose health will be recorded once it has settled. */
@@ -65,7 +65,7 @@ export class TimelineSources implements Component {
     this.#unsubscribe.push(
       membership.onChange(({ member }) => this.#recordMember(member)),
       audit.onRecord((record) => {
-        if (!this.#refusals.isRepeated(record)) recordAuditEvent(recorder, record)
+        if (!this.#repeats.isRepeated(record)) recordAuditEvent(recorder, record)
       }),
       deployments.onChange(recordDeployments),
     )

@@ -62,8 +62,8 @@ test('records an action durably before it runs, then records its outcome', async
   const end = await trail.begin({ ...ACT, target: 'worker-1', traceId: 'ab' })
   const before = await firstFile(here)
   assert.match(before.text, /"phase":"intent"/)
-  end('succeeded', '201')
-  end('failed', 'told twice')
+  void end('succeeded', '201')
+  void end('failed', 'told twice')
   await trail.stop()
   const reopened = await open(here)
   const [outcome, intent] = acts(await reopened.query(everything))
@@ -196,6 +196,69 @@ test('keeps acknowledged records and continues after a power failure at any poin
     await trail.begin({ ...ACT, target: 'after' })
     assert.deepEqual((await trail.verify()).problems, [], `seed ${seed}`)
   }
+})
+
+for (const fault of ['crash', 'power failure'] as const) {
+  test(`keeps what it has promised to concurrent actions after a ${fault} at any point`, async () => {
+    for (const seed of seeds(60)) {
+      const here = world(seed)
+      const options = { fileBytesMax: 9_000 }
+      let trail = await open(here, options)
+      const promised: string[] = []
+      trail.onRecord(({ phase, target }) => promised.push(`${phase} ${target}`))
+
+      here.disk.cutPowerAfter(1 + (seed % 83))
+      const act = async (user: number): Promise<void> => {
+        for (let i = 0; ; i++) {
+          const target = `${user}.${i}`
+          const end = await trail.begin({ ...ACT, target })
+          promised.push(`intent ${target}`)
+          for (let turn = (seed * user + i) % 7; turn > 0; turn--) await Promise.resolve()
+
+          await end('succeeded')
+          if (fault === 'crash' && !here.disk.isOff) promised.push(`outcome ${target}`)
+        }
+      }
+      await Promise.allSettled(Array.from({ length: 1 + (seed % 12) }, (_, user) => act(user)))
+      if (fault === 'crash') here.disk.killProcess()
+      else here.disk.restart()
+
+      trail = await open(here, options)
+      const found = new Set((await trail.query({ limit: Infinity })).map(({ phase, target }) => `${phase} ${target}`))
+      assert.deepEqual(
+        promised.filter((record) => !found.has(record)),
+        [],
+        `seed ${seed}`,
+      )
+      await trail.begin(ACT)
+      assert.deepEqual((await trail.verify()).problems, [], `seed ${seed}`)
+      assert.deepEqual(here.log.matching(/integrity check failed/), [], `seed ${seed}`)
+    }
+  })
+}
+
+test('syncs an outcome that no other record follows', async () => {
+  const here = world()
+  const trail = await open(here)
+  const end = await trail.begin(ACT)
+  const synced = new Promise<AuditRecord>((resolve) => trail.onRecord(resolve))
+
+  await end('succeeded')
+  here.clock.advance(10)
+  assert.equal((await synced).outcome, 'succeeded')
+
+  here.disk.restart()
+  assert.equal((await (await open(here)).query(everything))[0]?.outcome, 'succeeded')
+})
+
+test('refuses new actions when it is overloaded, but records the outcome of one that has begun', async () => {
+  const trail = await open(world())
+  const end = await trail.begin({ ...ACT, act: 'first' })
+
+  const flood = Promise.allSettled(Array.from({ length: 4_097 }, () => trail.begin(ACT)))
+  await end('succeeded')
+  assert.equal((await flood).filter(({ status }) => status === 'rejected').length, 1)
+  assert.equal((await trail.query({ act: 'first', limit: 1 }))[0]?.outcome, 'succeeded')
 })
 
 test('blocks privileged actions while the disk is full, and allows them once there is space', async () => {

@@ -29,7 +29,7 @@ import { Invocation } from '../invocation.ts'
 import type { LocalMethod } from './local-method.ts'
 import { LocalStream } from './local-stream.ts'
 import { isGuarded, MethodGuard } from './method-guard.ts'
-import { isPrivileged, PrivilegedCalls } from './privileged-calls.ts'
+import { isPrivileged, PrivilegedCalls, recordOutcome } from './privileged-calls.ts'
 import { PARAMS_BYTES_MAX, peerOf, PeerShares } from './peer-shares.ts'
 import { EVERYONE, RESULT_NAMESPACE, type ResultCache, type ResultOwner, resultKey } from './result-cache.ts'
 import { namedParams, parsedParams, parsedResult, validated } from '../../definition/schema-check.ts'
@@ -337,6 +337,9 @@ export class MethodDispatcher {
   }
 
   #end(invocation: Invocation, outcome: unknown): void {
+    const recorded = recordOutcome(invocation)
+    if (recorded) return void recorded.then(() => this.#end(invocation, outcome))
+
     const value = invocation.method.forward && isStream(outcome) ? this.#stream(invocation, outcome) : outcome
     if (value instanceof LocalStream) {
       if (invocation.hasEnded) value.abort(stoppingError(invocation.method.name))
@@ -350,6 +353,9 @@ export class MethodDispatcher {
 
   #fail(invocation: Invocation, error: unknown): void {
     const failure = error instanceof P2PError ? error : this.#errors.of(error, invocation)
+    const recorded = recordOutcome(invocation, failure)
+    if (recorded) return void recorded.then(() => this.#fail(invocation, failure))
+
     const isAwaited = this.#open.delete(invocation)
     this.#returned(invocation, true, failure)
     if (isAwaited) invocation.reject(failure)

@@ -40,19 +40,33 @@ export class PrivilegedCalls {
     return new RpcError('P2P_RPC_RATE_LIMITED', message, { method, retryAfterMs })
   }
 
-  /** Resolves once the call is in the audit log. The call's outcome is added automatically when the call finishes. */
+  /** Resolves once the call is in the audit log. If it ends without a call of {@link recordOutcome}, as by its deadline, that is recorded too. */
   async record(invocation: Invocation): Promise<void> {
     const end = await this.#audit.begin(actionOf(invocation))
-    invocation.result.then(
-      () => end('succeeded'),
-      (error: unknown) => end('failed', codeOf(error) ?? messageOf(error)),
-    )
+    invocation.endAction = end
+    invocation.result.catch((error: unknown) => invocation.endAction?.('failed', detailOf(error)))
   }
 
   refused(invocation: Invocation, { code }: RpcError): void {
     const isDenied = code === 'P2P_RPC_ACCESS_DENIED' && isPrivilegedBuiltIn(invocation.method)
     if (isDenied || isPrivileged(invocation)) this.#audit.refused(actionOf(invocation), code)
   }
+}
+
+/**
+ * Records how a method has ended. Its caller must wait for that, so that every response has its outcome in the log even if the node crashes.
+ * @returns undefined if there is nothing to wait for. Never rejects
+ */
+export function recordOutcome(invocation: Invocation, failure?: Error): Promise<unknown> | undefined {
+  const end = invocation.endAction
+  if (!end || invocation.hasEnded) return undefined
+
+  invocation.endAction = undefined
+  return failure ? end('failed', detailOf(failure)) : end('succeeded')
+}
+
+function detailOf(error: unknown): string {
+  return codeOf(error) ?? messageOf(error)
 }
 
 /** Describes a call for the audit log. Omits the parameters, which may contain secrets. */

@@ -21,7 +21,7 @@ export class StubAudit implements AuditTrail, AuditReader {
     if (this.failure) throw this.failure
     this.acts.push(act)
     this.written.push(`intent ${act.act} ${act.who}`)
-    return (outcome: string, detail?: string, subject?: AuditSubject): void => {
+    return async (outcome: string, detail?: string, subject?: AuditSubject): Promise<void> => {
       this.subjects.push(subject)
       this.written.push(`${outcome} ${act.act} ${detail}`)
     }

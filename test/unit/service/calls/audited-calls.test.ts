@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { StorageError } from '../../../../src/base/errors.ts'
+import { codeOf, StorageError } from '../../../../src/base/errors.ts'
 import { defineService, method } from '../../../../src/service/index.ts'
 import { StubAudit } from '../../api/support/stub-audit.ts'
 import { call, startNode, turn, VIEWER } from '../support/node.ts'
@@ -49,6 +49,29 @@ test('records a privileged user call before it runs, and its outcome afterwards'
     'failed rpc door/jam P2P_RPC_SERVICE_FAILED',
   ])
   assert.ok(!JSON.stringify(audit.acts).includes('secret'))
+})
+
+test('responds only once the outcome is written, but can be cancelled meanwhile', async () => {
+  await using world = await start()
+  const { audit, node } = world
+  const written = Promise.withResolvers<void>()
+  audit.begin = async () => () => written.promise
+  const giveUp = new AbortController()
+  const responses: unknown[] = []
+  const calls = [call(node, 'door/open'), call(node, 'door/jam')].map((it) =>
+    it.catch(codeOf).then((it) => responses.push(it)),
+  )
+  const abandoned = call(node, 'door/open', {}, { signal: giveUp.signal })
+
+  await turn()
+  giveUp.abort()
+  await assert.rejects(abandoned, { code: 'P2P_RPC_CANCELLED' })
+  assert.deepEqual(responses, [])
+
+  written.resolve()
+  await Promise.all(calls)
+  assert.deepEqual(responses.sort(), ['P2P_RPC_SERVICE_FAILED', 'open'])
+  assert.deepEqual(node.manager.tableSizes(), { channels: 0, calling: 0, serving: 0, running: 0, unfinished: 0 })
 })
 
 test('does not record read-only calls or calls by services', async () => {

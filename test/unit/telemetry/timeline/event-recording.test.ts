@@ -6,7 +6,7 @@ import type { CaRotationStep, IssuedCertificate, PendingNode } from '../../../..
 import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
 import type { Member, MemberStatus, ServiceRecord } from '../../../../src/base/cluster/member.ts'
 import type { NewTimelineEvent } from '../../../../src/telemetry/contract/timeline.ts'
-import { recordAuditEvent, RefusalDeduplicator } from '../../../../src/telemetry/timeline/audit-events.ts'
+import { recordAuditEvent, RepeatFilter } from '../../../../src/telemetry/timeline/audit-events.ts'
 import { recordTrustEvent } from '../../../../src/telemetry/timeline/trust-events.ts'
 import { type DeployedService, recordDeploymentEvent } from '../../../../src/telemetry/timeline/deployment-events.ts'
 import type { EventRecorder } from '../../../../src/telemetry/timeline/event-store.ts'
@@ -236,7 +236,7 @@ test('describes user actions and refusals, and skips routine actions, nodes and 
 })
 
 test('records a repeated refusal once an hour', () => {
-  const memory = new RefusalDeduplicator()
+  const memory = new RepeatFilter()
   const refused = (minute: number, more: Partial<AuditRecord> = {}): boolean =>
     memory.isRepeated({
       seq: 1,
@@ -257,6 +257,27 @@ test('records a repeated refusal once an hour', () => {
   assert.equal(refused(61, { from: '10.0.0.8' }), false)
   assert.equal(refused(61, { outcome: 'succeeded' }), false)
   assert.equal(refused(61, { outcome: 'succeeded' }), false, 'successful actions are always recorded')
+})
+
+test('records ten identical calls a minute, and counts other users, methods and outcomes separately', () => {
+  const filter = new RepeatFilter()
+  const shown = (second: number, more: Partial<AuditRecord> = {}): number => {
+    const time = new Date(second * 1_000).toISOString()
+    const call = {
+      seq: 1,
+      time,
+      phase: 'outcome',
+      outcome: 'succeeded',
+      act: 'rpc shop/buy',
+      who: 'person:ada',
+    } as const
+    return Array.from({ length: 25 }, () => filter.isRepeated({ ...call, ...more })).filter((is) => !is).length
+  }
+
+  assert.deepEqual([shown(0), shown(59), shown(60)], [10, 0, 10])
+  for (const other of [{ who: 'person:bob' }, { act: 'rpc shop/sell' }, { outcome: 'failed' } as const])
+    assert.equal(shown(61, other), 10)
+  assert.equal(shown(61, { act: 'PUT /api/hosts' }), 25)
 })
 
 function line(message: string, more: Partial<LogLine> = {}): LogLine {

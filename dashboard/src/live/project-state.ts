@@ -2,6 +2,7 @@ import { awaitsChecks, pushWord } from '../../../src/pushes/contract/push-text.t
 import { formatCount } from '../components/format.ts'
 import type { Tone } from '../components/tone.ts'
 import { escapeInvisible } from '../components/visible-text.ts'
+import { isQuiet, type Problem } from './problems.ts'
 import { isUnhealthy, type ShownService } from './shown-service.ts'
 import type { ShownProject } from './use-projects.ts'
 import { isInProgress } from './use-repositories.ts'
@@ -17,7 +18,7 @@ export function projectState(project: ShownProject, own: readonly ShownService[]
   const push = project.pushed?.push
   const unhealthy = own.filter(isUnhealthy)
   const count = formatCount(services.length, 'service')
-  const problem = project.problems.find(({ cause }) => cause !== 'repository')
+  const problem = leadingProblem(project)
   if (problem) return { tone: problem.tone, word: escapeInvisible(problem.headline) }
   if (!isKnown) return { tone: 'off', word: 'status unknown' }
   if (operation?.state === 'running') return { tone: 'busy', word: `${operation.kind} in progress` }
@@ -41,4 +42,10 @@ export function projectState(project: ShownProject, own: readonly ShownService[]
   return own.some(({ tone }) => tone === 'ok')
     ? { tone: 'ok', word: `healthy, ${count}` }
     : { tone: 'off', word: count }
+}
+
+/** Chooses as the banner does: a problem that still needs attention comes before a worse one that was acknowledged. */
+function leadingProblem(project: ShownProject): Problem | undefined {
+  const problems = project.problems.filter(({ cause }) => cause !== 'repository')
+  return problems.find((problem) => !isQuiet(problem)) ?? problems[0]
 }

@@ -220,21 +220,29 @@ function NodeServices({ node }: { node: ApiLiveNode }) {
   const reported = useCluster((view) => view.nodeServices[node.node_id])
   const services = useCluster((view) => view.services)
   const rows = services
-    .flatMap(({ name, description, instances }) =>
+    .flatMap(({ name, description, origin, instances }) =>
       instances
         .filter((instance) => instance.node_id === node.node_id)
         // The last report of a dead node is stale.
         .map((instance) => ({
           name,
           description,
+          isBuiltIn: origin === 'builtin',
           instance,
           metrics: instance.state === 'lost' ? undefined : reported?.[name],
         })),
     )
-    // Sort by memory usage, so that services that have their own process come first. Users are usually most interested in those services.
-    .sort((a, b) => (b.metrics?.memory_bytes ?? -1) - (a.metrics?.memory_bytes ?? -1) || a.name.localeCompare(b.name))
+    // The user's own services come first: those that are not healthy, and then those with the most memory.
+    .sort(
+      (a, b) =>
+        Number(a.isBuiltIn) - Number(b.isBuiltIn) ||
+        Number(a.instance.state === 'healthy') - Number(b.instance.state === 'healthy') ||
+        (b.metrics?.memory_bytes ?? -1) - (a.metrics?.memory_bytes ?? -1) ||
+        a.name.localeCompare(b.name),
+    )
+  const builtIn = rows.filter(({ isBuiltIn }) => isBuiltIn).length
   return (
-    <Section title="Services" note={`${rows.length}`}>
+    <Section title="Services" note={`${rows.length - builtIn}${builtIn > 0 ? `, and ${builtIn} built in` : ''}`}>
       <DataTable
         label="Services"
         rows={rows}
@@ -312,7 +320,11 @@ function NodeFacts({ node }: { node: ApiLiveNode }) {
         ['Role', [node.role, ...labels.map(([key, value]) => `${key}=${value}`)].map(escapeInvisible).join(', ')],
         [
           'Address',
-          <span className="mono">{node.addresses.map((address) => `${address}:${node.port}`).join(' ')}</span>,
+          node.addresses.length > 0 ? (
+            <span className="mono">{node.addresses.map((address) => `${address}:${node.port}`).join(' ')}</span>
+          ) : (
+            'None, so this node only connects to others'
+          ),
         ],
         ...(node.paths
           ? [['Network', escapeInvisible(describePaths(node.paths).join('; '))] as [string, React.ReactNode]]

@@ -1,5 +1,6 @@
 import { Link } from '@tanstack/react-router'
 import type { ApiLiveNode } from '../../../src/api/types.ts'
+import { isBuiltInService } from '../../../src/base/services/service-name.ts'
 import { hasRole } from '../api/session.ts'
 import { PageHeader } from '../components/page-header.tsx'
 import { type Column, DataTable } from '../components/data-table.tsx'
@@ -128,7 +129,8 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
     {
       title: 'Address',
       kind: 'wide',
-      cell: ({ address, port }) => <span className="mono">{`${address}:${port}`}</span>,
+      cell: ({ address, port }) =>
+        address ? <span className="mono">{`${address}:${port}`}</span> : <span className="muted">none</span>,
       sortBy: ({ address }) => address,
     },
     stat('CPU', 'num', (known) => known.cpu_percent, percent),
@@ -138,8 +140,8 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
     {
       title: 'Services',
       kind: 'num wide',
-      cell: ({ services }) => Object.keys(services).length,
-      sortBy: ({ services }) => Object.keys(services).length,
+      cell: serviceCount,
+      sortBy: serviceCount,
     },
     { title: 'Version', kind: 'wide', cell: ({ metadata }) => <span className="mono">{metadata.version}</span> },
     {
@@ -149,4 +151,9 @@ function columnsOf(metrics: ClusterView['metrics'], troubles: readonly Problem[]
       sortBy: ({ metadata }) => metadata.started_at,
     },
   ]
+}
+
+/** Leaves out the built-in services, as the list of services does. */
+function serviceCount({ services }: ApiLiveNode): number {
+  return Object.keys(services).filter((name) => !isBuiltInService(name)).length
 }

@@ -156,7 +156,7 @@ export function registerBackupRoutes(app: App, needs: RouteNeeds): void {
   })
   route('PUT /api/backups', {
     operationId: 'changeServiceBackups',
-    summary: 'Schedule the backups of several data directories, or end their schedules',
+    summary: 'Schedule backups or end their schedules, by the names of the data',
     body: CHANGE_BACKUPS,
     response: { 202: STARTED_BACKUPS },
     handler: async (request, reply) => {

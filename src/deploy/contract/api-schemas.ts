@@ -16,6 +16,10 @@ export const SECRET = z
     used_by: z
       .array(z.string())
       .register(SCHEMA_DOCS, { description: 'Services whose deployment references the secret' }),
+    login_of: z.string().optional().register(SCHEMA_DOCS, {
+      description:
+        "In a list: the database whose apps sign in with this secret. It changes only by that database's rotation",
+    }),
     is_unchanged: z
       .literal(true)
       .optional()

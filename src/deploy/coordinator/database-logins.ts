@@ -16,10 +16,18 @@ export function loginProblem({ state, secrets }: LoginNeeds, { name, value }: Se
   // A secret that is missing, as after a recovery, has to be set by hand.
   if (secrets.version(name) === undefined || secrets.isLatest(name, value)) return undefined
 
-  for (const database of state.index().databases) {
-    const role = (['password', 'user'] as const).find((each) => database.secrets[DATABASE_SECRETS[each]] === name)
-    if (role)
-      return `${name} is the ${role} with which apps sign in to ${database.service}, and setting it would lock them out. To change the password, run: p2p db rotate ${database.service}`
+  const login = loginOf(state, name)
+  return (
+    login &&
+    `${name} is the ${login.role} with which apps sign in to ${login.database}, and setting it would lock them out. To change the password, run: p2p db rotate ${login.database}`
+  )
+}
+
+/** Finds the database whose apps sign in with a secret. */
+export function loginOf(state: LoginNeeds['state'], secret: string): { database: string; role: string } | undefined {
+  for (const { service, secrets } of state.index().databases) {
+    const role = (['password', 'user'] as const).find((each) => secrets[DATABASE_SECRETS[each]] === secret)
+    if (role) return { database: service, role }
   }
   return undefined
 }

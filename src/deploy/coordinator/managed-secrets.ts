@@ -2,7 +2,7 @@ import { DeployError } from '../../base/errors.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { SecretStore } from '../secrets/secret-store.ts'
 import type { SecretFacts, SecretMode, Secrets, SecretValue } from '../contract/secrets.ts'
-import { loginProblem } from './database-logins.ts'
+import { loginOf, loginProblem } from './database-logins.ts'
 import type { DesiredState } from './desired-state.ts'
 import type { OrchestratorArtifacts } from './orchestrator-artifacts.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -30,9 +30,12 @@ export class ManagedSecrets implements Secrets {
   }
 
   list(names?: readonly string[]): SecretFacts[] {
-    const { store, orchestrator } = this.#needs
+    const { store, orchestrator, state } = this.#needs
     const stored = names?.flatMap((name) => store.factsOf(name) ?? []) ?? store.facts()
-    return stored.map((facts) => ({ ...facts, usedBy: orchestrator.usersOf(facts.name) }))
+    return stored.map((facts) => {
+      const login = loginOf(state, facts.name)
+      return { ...facts, usedBy: orchestrator.usersOf(facts.name), ...(login && { loginOf: login.database }) }
+    })
   }
 
   async set(name: string, value: string, by: string, mode?: SecretMode): Promise<SecretFacts> {

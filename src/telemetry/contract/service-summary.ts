@@ -36,6 +36,13 @@ const PROBLEM_NOTES: Partial<Record<ProblemGroup['cause'], string>> = {
   'service-backup': 'backup problem',
   'project-limit': 'project over limit',
   slow: 'slow',
+  'requests-failing': 'requests fail',
+  'route-failing': 'requests fail',
+  'page-failing': 'requests fail',
+  'calls-failing': 'calls fail',
+  'log-errors': 'logs errors',
+  'tasks-dead-lettered': 'tasks failed',
+  'trial-failed': 'trial failed',
 }
 
 /** Puts a service's state in a few words, and chooses their colour. The first rule that applies wins. */
@@ -59,7 +66,7 @@ export function summaryOf(service: Counted, deployed?: DeploymentStatus, problem
   const tone = (isOwn && problemTone) || STATUS_TONES[status]
   const notes = instanceNotes(service, deployed)
   if (problem && isOwn && notes.length === 0)
-    notes.push(problem.is_restarting ? 'restarting' : (PROBLEM_NOTES[problem.cause] ?? 'failing'))
+    notes.push(problem.is_restarting ? 'restarting' : (PROBLEM_NOTES[problem.cause] ?? 'has a problem'))
   return { tone, summary: [counts, ...notes].join(', ') }
 }
 

@@ -11,7 +11,7 @@ import { serviceExitOf } from '../timeline/log-events.ts'
 import { AbsentNodes } from './absent-nodes.ts'
 import { backupProblems, withRestoreRemedy } from './backup-problems.ts'
 import { bucketProblems, repeatsBucketProblem } from './bucket-problems.ts'
-import { folderRemedy, remedyOfExit } from './causes.ts'
+import { folderRemedy, remedyOf, remedyOfExit } from './causes.ts'
 import { copyProblems } from './copy-problems.ts'
 import { type Crash, CRASHES_KEPT_MS, CrashLoops } from './crash-loops.ts'
 import type { DatabaseWatch } from './database-watch.ts'
@@ -232,6 +232,7 @@ export class ClusterProblems implements ProblemSource {
             causedBy: [`engine/${nodeId}`],
           }
         if (cause === 'no-instance') return withRecentLosses(finding, dead, nowMs)
+        if (cause === 'stopped') return withProjectStart(finding, deployed)
         if (cause !== 'unknown' || service === undefined || nodeId !== undefined) return finding
         return withExplanation(finding, deployed.get(service), nodesThatRan(service, dead))
       })
@@ -295,6 +296,16 @@ function withFolderRemedy(
   const nodeIds = nodesThatRan(service, members)
   if (nodeIds.length === 0) return finding
   return { ...finding, remedy: folderRemedy(cause, service, nodeId ?? (nodeIds.length === 1 ? nodeIds[0] : undefined)) }
+}
+
+/** A service of a stopped project would not work if it were started alone. */
+function withProjectStart(finding: Finding, deployed: ReadonlyMap<string, DeployedService>): Finding {
+  const { project } = deployed.get(finding.service ?? '')?.deployment ?? {}
+  if (project === undefined) return finding
+
+  const members = [...deployed.values()].filter(({ deployment }) => deployment.project === project)
+  if (!members.every(({ deployment }) => deployment.isStopped)) return finding
+  return { ...finding, remedy: remedyOf({ ...finding, service: project }) }
 }
 
 function isServing(status: DeployedService | undefined): boolean {

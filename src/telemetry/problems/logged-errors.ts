@@ -4,12 +4,18 @@ import type { LogLine } from '../contract/log-line.ts'
 const QUOTE_CHARACTERS_MAX = 300
 /** A line on stderr without a level counts as a warning, even if it says `job failed: TypeError: …`. */
 const PRINTED_ERROR = /(?:Error|Exception): \S|\b[Ff]ailed: [A-Za-z]/
+/**
+ * PostgreSQL calls it fatal whenever it closes or refuses a connection, even in an orderly stop, start or switchover. A server or a copy that
+ * stays down is reported as a problem of its own.
+ */
+const POSTGRES_RESTART =
+  /^\d{4}-[^[]{10,40}\[\d+\] (?:\S+ )?FATAL: {2}(?:the database system is (?:starting up|shutting down|not yet accepting)|terminating .{1,60} due to administrator command|could not (?:receive data from WAL stream|send (?:end-of-streaming message to primary|data to WAL stream)|connect to the primary server))/
 /** Errors have stopped once there has been none for this long, and for {@link QUIET_GAPS} times their usual longest gap. */
 const QUIET_MS = 15_000
 const QUIET_GAPS = 3
 
 export function isErrorLine({ level, message, fieldsJson }: LogLine): boolean {
-  if (level !== 'WARNING') return level === 'ERROR' || level === 'CRITICAL'
+  if (level !== 'WARNING') return level === 'ERROR' || (level === 'CRITICAL' && !POSTGRES_RESTART.test(message))
 
   const head = message.slice(0, QUOTE_CHARACTERS_MAX)
   return fieldsJson === '{}' && PRINTED_ERROR.test(head) && !/warn/i.test(head)

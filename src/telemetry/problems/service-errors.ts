@@ -62,13 +62,13 @@ export class ServiceErrors {
       for (const minute of minutes.keys()) if (minute < firstMinute) minutes.delete(minute)
   }
 
-  /** Adds the latest exception of a service to a problem that only counts its failed calls or tasks. */
+  /** Adds the latest exception of a service to a problem that only counts its failed requests, calls or tasks. */
   withException(finding: Finding, nowMs: number): Finding {
     const { cause, service = '', reason, evidence = [] } = finding
     const last = this.#services.get(service)?.last
+    const isRecent = nowMs - (last?.timeMs ?? 0) < NOW_MINUTES * MINUTE_MS
     const isCurrent =
-      cause === 'tasks-dead-lettered' ||
-      (cause === 'calls-failing' && nowMs - (last?.timeMs ?? 0) < NOW_MINUTES * MINUTE_MS)
+      cause === 'tasks-dead-lettered' || (isRecent && (cause === 'calls-failing' || cause === 'requests-failing'))
     if (!last || !isCurrent || reason !== undefined) return finding
 
     return {

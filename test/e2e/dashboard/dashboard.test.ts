@@ -577,7 +577,7 @@ test('dashboard with a stub coordinator', { skip: isLeftOut('chromium') }, async
     await page.getByRole('link', { name: 'tickets-web/refund' }).click()
     await button('Retry').click()
     await confirm('Retry')
-    await page.getByText('Queued to run now.').waitFor()
+    await page.getByText('You have retried it.').waitFor()
     assert.equal(await button('Send signal…').or(button('Cancel task…')).count(), 0)
 
     await page.goto(`${stub.url}/dashboard/tasks/${SLEEPING_TASK}`)

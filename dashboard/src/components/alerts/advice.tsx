@@ -5,6 +5,7 @@ import { useCluster } from '../../live/use-live.ts'
 import { useMayOperate } from '../../live/use-rights.ts'
 import { RollBackButton } from '../deploy/roll-back.tsx'
 import { useProjects } from '../../live/use-projects.ts'
+import { ProjectControl } from '../projects/project-actions.tsx'
 import { RollBackProjectButton } from '../projects/roll-back-project.tsx'
 import { UndoButton } from '../projects/undo-revision.tsx'
 import { DeployHeadButton } from '../repositories/push.tsx'
@@ -39,7 +40,7 @@ export function Advice({ text }: { text: string }) {
 function Command({ verb, name, flags, revision }: AdvisedCommand): ReactNode {
   const isNode = useCluster(({ nodes }) => nodes.some(({ node_id: id }) => id === name))
   const projects = useProjects().data
-  const takesProjectOrService = verb === 'rollback' || verb === 'history'
+  const takesProjectOrService = verb === 'rollback' || verb === 'history' || verb === 'start'
   const project = takesProjectOrService ? projects?.find((each) => each.name === name) : undefined
   const isProject = project !== undefined || verb === 'undo' || verb.startsWith('repos')
   const mayOperate = useMayOperate(isProject ? { project: name } : { service: name })
@@ -55,6 +56,7 @@ function Command({ verb, name, flags, revision }: AdvisedCommand): ReactNode {
   }
   if (verb === 'data keep')
     return mayOperate ? <KeepDataButton service={name} from={flags['from']} appearance="link" /> : ASK_OPERATOR
+  if (verb === 'start' && project) return mayOperate ? <ProjectControl project={name} verb="Start" /> : ASK_OPERATOR
   if (verb === 'start') return mayOperate ? <StartLink service={name} nodeId={flags['node']} /> : ASK_OPERATOR
   if (verb === 'repos deploy') {
     const skipsChecks = 'skip-checks' in flags

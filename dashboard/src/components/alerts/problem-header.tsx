@@ -40,6 +40,16 @@ const BEYOND_RESTARTS: readonly Problem['cause'][] = [
   'tasks-dead-lettered',
 ]
 
+/** The instances of a service that is slow, or returns or logs errors, are healthy, so nothing suggests that a restart helps. */
+const OF_HEALTHY_INSTANCES: readonly Problem['cause'][] = [
+  'requests-failing',
+  'calls-failing',
+  'route-failing',
+  'page-failing',
+  'slow',
+  'log-errors',
+]
+
 interface RecentDeploy {
   version: string
   atMs: number
@@ -126,7 +136,7 @@ export function ProblemHeader(props: {
       }
     >
       <OtherProblems problems={others} />
-      {hasWords && <RecentLogLines why={why} since={since} />}
+      {hasWords && cause !== 'stopped' && <RecentLogLines why={why} since={since} />}
     </PageHeader>
   )
 }
@@ -145,9 +155,7 @@ function useFixes({ service, cause, since, remedy }: Problem, status: ApiDeploym
   const rollsBackOwner = isOperator && owner !== undefined && advisesRollback(remedy, owner.name)
   const suggestsRollback = rollsBackOwner || deploy !== undefined
 
-  // The instances of a service that is slow, or returns or logs errors, are healthy, so nothing suggests that a restart helps.
-  const isOfRequests = ['route-failing', 'page-failing', 'slow', 'log-errors'].includes(cause)
-  const suggestsRestart = !suggestsRollback && !isOfRequests && !knowsChange
+  const suggestsRestart = !suggestsRollback && !OF_HEALTHY_INSTANCES.includes(cause) && !knowsChange
 
   const hasSuggestion = isOperator && mayRestartHelp && (suggestsRestart || suggestsRollback)
   return { mayRestartHelp, deploy, owner, rollsBackOwner, suggestsRestart, hasSuggestion }

@@ -29,6 +29,7 @@ export function RiskButtons({ data }: { data: DataSafety }) {
   return (
     <span className="form-row">
       {isAdmin && needsDestination && <SetUpBackups data={data} onDone={common.onDone} />}
+      {!isAdmin && needsDestination && <span className="muted">Only an admin can choose where backups go.</span>}
       {isOperator && has('first-backup', 'backup-failing') && (
         <ConfirmButton
           {...common}

@@ -1,3 +1,4 @@
+import { UNVERSIONED } from '../../../../src/bundles/contract/artifact.ts'
 import type { ApiRollout } from '../../../../src/api/types.ts'
 import { State } from '../state.tsx'
 import type { Tone } from '../tone.ts'
@@ -23,8 +24,10 @@ export function RolloutState({ state }: { state: string }) {
 
 /** Progress of a running or failed rollout, overall and per node. */
 export function RolloutProgress({ rollout, what }: { rollout: ApiRollout; what: string }) {
-  const { state, to_version: to, from_version: from, done, wanted, nodes, reason, started_at_ms: at } = rollout
+  const { state, to_version: version, from_version: earlier, done, wanted, nodes, reason, started_at_ms: at } = rollout
   const isRunning = state === 'running'
+  const to = version === UNVERSIONED ? '' : version
+  const from = earlier === version || earlier === UNVERSIONED ? undefined : earlier
   return (
     <div className="rollout" role="status">
       <div className="rollout-head">

@@ -7,12 +7,11 @@ import { call, messageOf } from '../../api/http.ts'
 import { RANGES, useRange } from '../../live/range.ts'
 import { Empty } from '../empty.tsx'
 import { toUnixMs } from '../format.ts'
+import { type Point, withGaps } from './gaps.ts'
 import { Graph } from './graph.tsx'
 import { type Axis, Flag, Lanes, Shade } from './lanes.tsx'
 import { Segments } from '../segments.tsx'
 import { useNow } from '../time.tsx'
-
-type Point = { timestamp: string }
 
 /** Definition of a metrics graph. Each line plots one field of the data points. */
 export interface GraphOf<P extends Point> {
@@ -95,7 +94,8 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
   const now = useNow()
   const navigate = useNavigate()
   const { project } = useParams({ strict: false })
-  const axis = { fromMs: now - (RANGES.find(({ value }) => value === range)?.ms ?? 0), toMs: now }
+  const { ms, gapMs } = RANGES.find(({ value }) => value === range) ?? RANGES[0]
+  const axis = { fromMs: now - ms, toMs: now }
   const toLog = (time: number): void => {
     const at = new Date(time * 1000).toISOString()
     if (project === undefined) void navigate({ to: '/logs', search: { ...log, at } })
@@ -106,9 +106,11 @@ export function GraphLanes<A extends Point, B extends Point>(props: {
         search: { ...('service' in log && log), at },
       })
   }
-  const lanes = (groups as readonly (GraphGroup<Point> | undefined)[]).flatMap((group) =>
-    group && group.points.length > 0 ? group.graphs.map((graph) => ({ graph, points: group.points })) : [],
-  )
+  const lanes = (groups as readonly (GraphGroup<Point> | undefined)[]).flatMap((group) => {
+    if (!group?.points.length) return []
+    const points = withGaps(group.points, gapMs)
+    return group.graphs.map((graph) => ({ graph, points }))
+  })
   return (
     <Lanes
       label={`Graphs of ${Object.values(log).join()}`}

@@ -109,7 +109,7 @@ function CurrentTag() {
 }
 
 function Facts({ row: { revision, push, atMs } }: { row: DeployRow }) {
-  const { repository } = useOpenProject().project
+  const { repository, revision: current } = useOpenProject().project
   const { rollback_to: rollbackTo, undoes, ended_at_ms: endedAtMs, on_trial_until_ms: trialUntilMs } = revision ?? {}
   const author = revision && `by ${actorName(revision.proposed_by ?? revision.by).replace(/^push:.*/, 'push')}`
   const facts = [
@@ -120,7 +120,8 @@ function Facts({ row: { revision, push, atMs } }: { row: DeployRow }) {
     revision?.proposed_by !== undefined && `approved by ${actorName(revision.by)}`,
     push?.approved_by !== undefined && `approved by ${actorName(push.approved_by)}`,
     endedAtMs !== undefined && `took ${duration(endedAtMs - atMs)}`,
-    trialUntilMs !== undefined && 'on trial',
+    trialUntilMs !== undefined &&
+      (revision?.number === current?.number ? 'on trial' : 'its remaining changes are on trial'),
   ]
 
   return (

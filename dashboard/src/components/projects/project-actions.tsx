@@ -11,23 +11,20 @@ import { ConfirmButton } from '../confirm-button.tsx'
 import { escapeInvisible } from '../visible-text.ts'
 import { RollBackProjectButton } from './roll-back-project.tsx'
 
-const CONTROLS = [
-  {
-    verb: 'Restart',
+const CONTROLS = {
+  Restart: {
     route: 'POST /api/projects/{project}/restart',
     effect: 'The services of the project restart, each after those that it depends on.',
   },
-  {
-    verb: 'Stop',
+  Stop: {
     route: 'POST /api/projects/{project}/stop',
     effect: 'All services of the project stop until you start them again. Their data is kept.',
   },
-  {
-    verb: 'Start',
+  Start: {
     route: 'POST /api/projects/{project}/start',
     effect: 'The stopped services of the project start, each after those that it depends on.',
   },
-] as const
+} as const
 
 /** Buttons for operators. Each starts one operation, which the coordinator runs. */
 export function ProjectActions({ project, services }: { project: ApiProject; services: readonly ShownService[] }) {
@@ -36,24 +33,32 @@ export function ProjectActions({ project, services }: { project: ApiProject; ser
   const isRunning = services.every(
     ({ running, status }) => (running > 0 || status?.job) && !status?.deployment.is_stopped,
   )
+  const isStopped = services.length > 0 && services.every(({ status }) => status?.deployment.is_stopped)
   return (
     <>
       {(project.deploy?.number ?? 0) > 1 && <RollBackProjectButton project={project} appearance="link" />}
-      {CONTROLS.filter(({ verb }) => verb !== 'Start' || !isRunning).map(({ verb, route, effect }) => (
-        <ConfirmButton
-          key={verb}
-          appearance="link"
-          text={`${verb}…`}
-          title={`${verb} ${escapeInvisible(project.name)}`}
-          isDangerous={verb === 'Stop'}
-          perform={() => call(route, { params: { project: project.name } })}
-          onDone={refresh}
-        >
-          {effect}
-        </ConfirmButton>
-      ))}
+      {!isStopped && <ProjectControl project={project.name} verb="Restart" />}
+      {!isStopped && <ProjectControl project={project.name} verb="Stop" />}
+      {!isRunning && <ProjectControl project={project.name} verb="Start" />}
       <MoveProjectButton project={project.name} services={services} onDone={refresh} />
     </>
+  )
+}
+
+export function ProjectControl({ project, verb }: { project: string; verb: keyof typeof CONTROLS }) {
+  const queries = useQueryClient()
+  const { route, effect } = CONTROLS[verb]
+  return (
+    <ConfirmButton
+      appearance="link"
+      text={`${verb}…`}
+      title={`${verb} ${escapeInvisible(project)}`}
+      isDangerous={verb === 'Stop'}
+      perform={() => call(route, { params: { project } })}
+      onDone={() => void queries.invalidateQueries()}
+    >
+      {effect}
+    </ConfirmButton>
   )
 }
 

@@ -30,6 +30,8 @@ export function SetSecretButton(props: { name: string; isNew?: boolean; supplied
     await call('PUT /api/secrets/{name}', { params: { name }, body: { value } })
     setTyped(props.name)
   }
+  if (!isNew && current?.login_of !== undefined) return <RotateButton database={current.login_of} />
+
   return (
     <ConfirmButton
       text={isNew ? 'Add secret…' : 'Set…'}
@@ -71,6 +73,22 @@ export function SetSecretButton(props: { name: string; isNew?: boolean; supplied
           </p>
         )}
       </div>
+    </ConfirmButton>
+  )
+}
+
+function RotateButton({ database }: { database: string }) {
+  const queries = useQueryClient()
+  return (
+    <ConfirmButton
+      text="Rotate…"
+      title={`Rotate the password of ${escapeInvisible(database)}`}
+      appearance="link"
+      perform={() => call('POST /api/databases/{service}/rotate', { params: { service: database } })}
+      onDone={() => void queries.invalidateQueries()}
+    >
+      The database gets a new login with a random password, and its apps restart with it. Any other client needs the new
+      login afterwards.
     </ConfirmButton>
   )
 }

@@ -86,7 +86,7 @@ export function TaskActions({ task, onDropped }: { task: TaskDetails; onDropped:
           text={state === 'waiting' ? 'Run now' : 'Retry'}
           title="Run this task now"
           appearance="main"
-          perform={change('retry', 'Queued to run now.')}
+          perform={change('retry', 'You have retried it.')}
         >
           It gets all its attempts again. Saved steps are not repeated.
         </ConfirmButton>

@@ -174,6 +174,7 @@ test("no route sets or deletes the login of a database's apps, and the refusal n
       { name: 'shop/KEY', value: 'other' },
       { name, value: 'other' },
     ]
+    assert.equal(secrets.list([name])[0]?.loginOf, 'shop-db')
     await assert.rejects(secrets.set(name, 'other', 'ada'), refusal)
     await assert.rejects(secrets.setAll(secretValues, 'ada'), refusal)
     await assert.rejects(secrets.delete(name, 'ada'), /is used by/)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { LogLine } from '../../../../src/telemetry/contract/log-line.ts'
 import type { Finding } from '../../../../src/telemetry/contract/problem.ts'
 import { routingProblems } from '../../../../src/telemetry/problems/host-problems.ts'
-import { clusterProblems, member } from './support.ts'
+import { clusterProblems, deployed, listOf, member } from './support.ts'
 
 test("reports a spike in a node's errors, unless the lines arrive late", () => {
   const { clock, problems } = clusterProblems([])
@@ -62,4 +62,20 @@ test('a site without an instance is explained by the node that it has just lost,
     ['host/shop.example', 'site-down', ['shop.example']],
     ['node/c', 'indirect', []],
   ])
+})
+
+test('the site of a stopped project is advised to start the project, and not one of its services', () => {
+  const host = { host: 'shop.example', name: 'shop.example', service: 'shop-web', instances: 'none-wanted' } as const
+  const gateways = [{ nodeId: 'w1', status: 'alive' }] as Parameters<typeof routingProblems>[0]['gateways']
+  const findings = routingProblems({ nowMs: 0, gateways, hosts: [{ ...host, recent: { requests: 0, failures: 0 } }] })
+  const remedyIf = (stopped: string[]) => {
+    const services = ['shop-web', 'shop-db'].map((name) => {
+      const { deployment } = deployed(name)
+      return deployed(name, { deployment: { ...deployment, project: 'shop', isStopped: stopped.includes(name) } })
+    })
+    return listOf(findings, services).all[0]?.remedy ?? ''
+  }
+
+  assert.match(remedyIf(['shop-web', 'shop-db']), /p2p start shop\. /)
+  assert.match(remedyIf(['shop-web']), /p2p start shop-web\. /)
 })

@@ -125,3 +125,26 @@ test('quick exits with code 0 are no crash loop, and never a reason to roll back
   assert.equal(problem?.title, 'Service shop keeps exiting right after it starts')
   assert.match(problem?.remedy ?? '', /^(?!.*roll).*"once" or "cron"/)
 })
+
+test('what PostgreSQL logs in an orderly restart is no problem, but its other fatal errors are', () => {
+  const problemsAfter = (text: string) => {
+    const message = `2027-01-09 22:38:43.479 UTC [21885] FATAL:  ${text}`
+    return world().run(MINUTE_MS, 1_000, { level: 'CRITICAL', message, fieldsJson: '{}' }).length
+  }
+  for (const text of [
+    'the database system is starting up',
+    'terminating connection due to administrator command',
+    'terminating walreceiver process due to administrator command',
+    'could not receive data from WAL stream: server closed the connection unexpectedly',
+    'could not send end-of-streaming message to primary: server closed the connection unexpectedly',
+  ])
+    assert.equal(problemsAfter(text), 0, text)
+
+  assert.equal(problemsAfter('sorry, too many clients already'), 1)
+})
+
+test('a site whose requests fail names the latest error of its service', () => {
+  const failing = { id: 'host/shop.example', cause: 'requests-failing', severity: 'error', service: 'shop' }
+  const { run } = world({ findings: [{ ...failing, title: 'Requests fail', detail: 'Half of them.' } as Finding] })
+  assert.match(run(20_000, 10_000)[0]?.parts?.evidence.join() ?? '', /The latest error of shop: .*no user/)
+})

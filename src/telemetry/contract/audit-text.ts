@@ -182,6 +182,11 @@ export function actionText(record: Described): string {
   return [text, verb && `(${verb})`, ofService && `for ${ofService}`, onNode].filter(Boolean).join(' ')
 }
 
+/** Says which start, stop or restart was tried, such as `stop greeter on worker-1`. Undefined for any other action. */
+export function attemptText(record: Described): string | undefined {
+  return record.act === CONTROL && ownValue(CONTROL_VERBS, record.verb ?? '') ? targetText(record) : undefined
+}
+
 /** Names everything that an action concerns, such as `stop greeter on worker-1`. Empty if there is nothing. */
 export function targetText(record: Described): string {
   const { ofService, onNode } = additionsOf(record)

@@ -1,6 +1,6 @@
 import type { AuditRecord } from '../../base/logging/audit.ts'
 import { ownValue } from '../../base/json/own-value.ts'
-import { actionText, targetText } from '../contract/audit-text.ts'
+import { actionText, attemptText, targetText } from '../contract/audit-text.ts'
 import type { EventRecorder } from './event-store.ts'
 import { displayName } from './deployment-events.ts'
 
@@ -55,11 +55,14 @@ export function recordAuditEvent(recorder: EventRecorder, record: AuditRecord): 
     return
   }
   const end = isRefused ? 'was refused' : 'failed'
+  const attempt = isRefused ? undefined : attemptText(record)
   const why = [where, detail].filter(Boolean).join(': ')
   recorder.record({
     ...common,
     severity: 'warning',
-    title: `${name} ${end}: ${actionName(act)}${targetSuffix(targetText(record))}`,
+    title: attempt
+      ? `${name} failed to ${attempt}`
+      : `${name} ${end}: ${actionName(act)}${targetSuffix(targetText(record))}`,
     detail: why || undefined,
   })
 }

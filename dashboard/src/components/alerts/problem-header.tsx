@@ -314,7 +314,7 @@ function withNodes(parts: Parts, { nodes, node, cause }: Problem): Parts {
   if (node !== undefined || nodes.length === 0 || cause === 'data' || cause === 'data-split') return parts
 
   const first = parts.symptom === undefined ? 'reason' : 'symptom'
-  const where = nodes.length > 3 ? formatCount(nodes.length, 'node') : nodes.join(' and ')
+  const where = nodes.length > 3 ? formatCount(nodes.length, 'node') : new Intl.ListFormat('en-GB').format(nodes)
   return { ...parts, [first]: `${parts[first]?.replace(/\.$/, '')}, on ${where}.` }
 }
 

@@ -18,7 +18,8 @@ export function Instances({ shown }: { shown: ShownService }) {
   const { name: service, instances, word, state } = shown
   const nodeServices = useCluster((view) => view.nodeServices)
   // The last report of a dead node is stale.
-  const statsOf = (row: ClusterInstance) => (row.state === 'lost' ? undefined : nodeServices[row.node_id]?.[service])
+  const statsOf = (row: ClusterInstance) =>
+    row.state === 'lost' || row.state === 'stopped' ? undefined : nodeServices[row.node_id]?.[service]
   return (
     <Section title="Instances" note={word}>
       <DataTable

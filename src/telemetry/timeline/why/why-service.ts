@@ -1,3 +1,4 @@
+import { nodeList } from '../../../base/cluster/peer-paths.ts'
 import { finishingText } from '../../../base/services/running-work.ts'
 import { causeOfOutput, WORKER_TIMEOUT, WORKER_TIMEOUT_ADVICE } from '../../../base/services/failure-cause.ts'
 import { strayInstanceText } from '../../../base/services/stray-instance.ts'
@@ -88,8 +89,8 @@ function stopOnNodes({ name, instances = [] }: ServiceWhyFacts): WhyCause | unde
   const others = instances.filter(({ state }) => state !== 'healthy')
   if (others.length === 0 || others.some(({ state }) => state !== 'stopped' && state !== 'stopping')) return undefined
 
-  const text = others
-    .map(({ node_id: nodeId, state, reason }) => reason ?? `${name} is ${state} on ${nodeId}`)
+  const text = [...Map.groupBy(others, ({ state, reason }) => reason ?? state).values()]
+    .map((same) => same[0]?.reason ?? `${name} is ${same[0]?.state} on ${nodeList(same.map((each) => each.node_id))}`)
     .join('; ')
   const startable = others.find(({ actions }) => actions.includes('start'))
   const remedy = startable

@@ -217,6 +217,15 @@ test('describes user actions and refusals, and skips routine actions, nodes and 
     }),
     record({ outcome: 'failed', detail: '409' }),
     record({
+      act: 'POST /api/dashboard/control-service',
+      outcome: 'failed',
+      target: undefined,
+      verb: 'restart',
+      service: 'shop',
+      node: 'w1',
+      detail: '500',
+    }),
+    record({
       act: 'POST /acme/new-order',
       who: 'acme:printers',
       outcome: 'refused',
@@ -231,6 +240,7 @@ test('describes user actions and refusals, and skips routine actions, nodes and 
     'warning w2 was refused: inventory/clear (w1) | P2P_RPC_ACCESS_DENIED',
     'warning Someone was refused: POST /auth/token | From 10.0.0.6: 401',
     'warning ada failed: POST /api/nodes/{id}/drain (w1) | 409',
+    'warning ada failed to restart shop on w1 | 500',
     'warning printers was refused: ACME certificate request (a.test) | 403 rejectedIdentifier',
   ])
 })

@@ -64,9 +64,12 @@ interface ReaderFiles {
 
 type Order = 'ASC' | 'DESC'
 
+type Index = 'lines_serious' | 'lines_of_services' | undefined
+
 /** A subset of the matching lines. */
 interface Part {
-  inOrder(): Iterable<StoredLine>
+  /** The caller reads no more than `max` lines. */
+  inOrder(max: number): Iterable<StoredLine>
   /** Counts the lines, up to `max`. */
   count(max: number): number
 }
@@ -104,16 +107,17 @@ export class LineReader {
 
   query({ filter, page }: { filter: LogFilter; page: LogPageRequest }): Omit<LogPage, 'lines'> & { rows: LineRow[] } {
     const latest = numberFrom(this.#db, 'SELECT coalesce(max(id), 0) FROM store.lines')
-    const conditions = this.#conditions(filter)
+    const index = this.#indexFor(filter)
+    const conditions = this.#conditions(filter, index)
     if (!conditions) return { rows: [], total: 0, latest }
     if (page.before !== undefined) add(conditions, 'l.id < ?', page.before)
     const { offset = 0, limit } = page
     const rows: LineRow[] = []
     let characters = 0
     let total = 0
-    for (const part of this.#parts(filter, conditions, page.isOldestFirst ? 'ASC' : 'DESC')) {
+    for (const part of this.#parts(filter, index, conditions, page.isOldestFirst ? 'ASC' : 'DESC')) {
       let passed = 0
-      for (const line of part.inOrder()) {
+      for (const line of part.inOrder(offset + limit + 1)) {
         if (rows.length >= limit || characters >= PAGE_CHARACTERS_MAX) {
           passed = part.count(LOG_TOTAL_MAX - total)
           break
@@ -241,14 +245,31 @@ export class LineReader {
     return true
   }
 
+  /** Chooses the index, because the query planner does not know how rare warnings and errors are, or how little a service may log. */
+  #indexFor(filter: LogFilter): Index {
+    const { level, nodeId, service, kind } = filter
+    if (trigramQuery(filter) !== undefined) return undefined
+    if (level !== undefined && LOG_LEVELS.indexOf(level) >= SERIOUS_RANK)
+      return nodeId === undefined ? 'lines_serious' : undefined
+    if (service === undefined || kind !== undefined) return undefined
+
+    const isBuilt = numberFrom(this.#db, "SELECT count(*) FROM store.sqlite_schema WHERE name = 'lines_of_services'")
+    return isBuilt ? 'lines_of_services' : undefined
+  }
+
   /**
    * Splits the matching lines into parts. A word search has two parts: the newest lines, which are not indexed yet, and the indexed lines.
    */
-  #parts(filter: LogFilter, conditions: Conditions, order: Order): Part[] {
+  #parts(filter: LogFilter, index: Index, conditions: Conditions, order: Order): Part[] {
     const query = trigramQuery(filter)
     if (query === undefined) {
-      const from = `store.lines l ${indexHint(filter)}`
-      return [this.#part({ from, order: `l.id ${order}`, ...conditions })]
+      const from = `store.lines l ${index ? `INDEXED BY ${index}` : ''}`
+      const part = this.#part({ from, order: `l.id ${order}`, ...conditions })
+      if (index !== 'lines_of_services') return [part]
+
+      // The lines of several services must be sorted. With a limit, SQLite reads only that many of each service.
+      const first = `l.id IN (SELECT l.id FROM ${from} WHERE ${conditions.sql.join(' AND ')} ORDER BY l.id ${order} LIMIT ?)`
+      return [{ ...part, inOrder: (max) => this.#lines({ sql: [first], values: [...conditions.values, max] }, order) }]
     }
     const indexed = numberFrom(this.#db, 'SELECT indexed FROM progress')
     const found = {
@@ -293,7 +314,7 @@ export class LineReader {
   }
 
   /** Builds the SQL conditions of the current query. @returns undefined if nothing can match */
-  #conditions(filter: LogFilter): Conditions | undefined {
+  #conditions(filter: LogFilter, index?: Index): Conditions | undefined {
     const conditions: Conditions = { sql: [], values: [] }
     const { nodeId, level, logger, service, host, traceId, sinceMs, untilMs } = filter
     if (nodeId !== undefined) {
@@ -310,8 +331,11 @@ export class LineReader {
     if (rank >= SERIOUS_RANK) conditions.sql.push(`l.level >= ${SERIOUS_RANK}`)
     if (rank > 0) add(conditions, 'l.level >= ?', rank)
     if (logger !== undefined) add(conditions, 'instr(lower(l.logger), lower(?)) > 0', logger)
-    if (service !== undefined)
-      add(conditions, `${SERVICE_LOG_OF_LINE} IN (SELECT value FROM json_each(?))`, JSON.stringify(service.split(',')))
+    if (service !== undefined) {
+      // The plus keeps SQLite from using the index of services by itself, which would make it sort all their lines.
+      const column = `${index === 'lines_of_services' ? '' : '+'}${SERVICE_LOG_OF_LINE}`
+      add(conditions, `${column} IN (SELECT value FROM json_each(?))`, JSON.stringify(service.split(',')))
+    }
     if (filter.within)
       add(conditions, `${SERVICE_OF_LINE} IN (SELECT value FROM json_each(?))`, JSON.stringify(filter.within))
     if (filter.startsMs) {
@@ -354,12 +378,6 @@ function resetForeignIndex(db: DatabaseSync): void {
   db.exec(
     "BEGIN; INSERT INTO words(words) VALUES ('delete-all'); UPDATE progress SET indexed = 0, purged = 0, words = 0; COMMIT",
   )
-}
-
-/** Forces SQLite to use the partial index, because the query planner does not know how rare warnings and errors are. */
-function indexHint({ level, nodeId }: LogFilter): string {
-  const isSerious = level !== undefined && LOG_LEVELS.indexOf(level) >= SERIOUS_RANK
-  return isSerious && nodeId === undefined ? 'INDEXED BY lines_serious' : ''
 }
 
 function add({ sql, values }: Conditions, condition: string, value: SQLInputValue): void {

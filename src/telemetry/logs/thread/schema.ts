@@ -51,6 +51,10 @@ export const IS_TRACE_LINE = "(logger GLOB '*.$span' OR logger GLOB '*.$trace')"
 
 export const TRACES_SCHEMA = `CREATE INDEX IF NOT EXISTS lines_of_traces ON lines (logger) WHERE ${IS_TRACE_LINE}`
 
+/** Finds a service's log without reading the lines of other services. SQLite allows no table alias in an index. */
+export const SERVICES_SCHEMA = `CREATE INDEX IF NOT EXISTS lines_of_services
+  ON lines (${SERVICE_LOG_OF_LINE.replaceAll(/\bl\./g, '')}) WHERE NOT ${IS_TRACE_LINE}`
+
 /** Estimated bytes that each row needs in addition to its strings. This covers numbers, page entries and index entries. */
 export const ROW_BYTES = 96
 export const BYTES_OF_LINE = `${ROW_BYTES} + octet_length(l.logger) + octet_length(l.message) + octet_length(l.fields)`

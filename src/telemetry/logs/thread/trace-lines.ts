@@ -3,7 +3,7 @@ import { largestShare } from '../../../base/services/fair-share.ts'
 import type { ProjectIndex } from '../../../base/services/project-index.ts'
 import { serviceOfLogger } from '../../contract/log-line.ts'
 import type { LineCondition } from './line-shares.ts'
-import { IS_TRACE_LINE, TRACES_SCHEMA } from './schema.ts'
+import { IS_TRACE_LINE } from './schema.ts'
 
 /** The part of the store that traces may fill. */
 const TRACES_PART = 0.1
@@ -25,9 +25,6 @@ export function excessTraceLines(
   projects: ProjectIndex,
   storeBytesMax: number,
 ): LineCondition | undefined {
-  // Indexing an existing store reads all of it, which must not delay or prevent opening it.
-  db.exec(TRACES_SCHEMA)
-
   const traceLines = `lines INDEXED BY lines_of_traces WHERE ${IS_TRACE_LINE}`
   const counting = db.prepare(`SELECT logger, count(*) AS lines FROM ${traceLines} GROUP BY logger`)
   const counts = counting.all() as unknown as LoggerLines[]

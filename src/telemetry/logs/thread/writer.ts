@@ -11,7 +11,7 @@ import type { NodeId } from '../../../base/cluster/identity.ts'
 import { MINUTE_MS } from '../../../base/time.ts'
 import type { CallsOf, CommitJob, CommitResult, Eviction, LineCounts, LineRow, StoreState } from './messages.ts'
 import { type LineCondition, LineShares } from './line-shares.ts'
-import { LINES_SCHEMA, ROW_BYTES, SCHEMA_VERSION } from './schema.ts'
+import { LINES_SCHEMA, ROW_BYTES, SCHEMA_VERSION, SERVICES_SCHEMA, TRACES_SCHEMA } from './schema.ts'
 import { excessTraceLines } from './trace-lines.ts'
 import { ProjectIndex } from '../../../base/services/project-index.ts'
 
@@ -66,7 +66,7 @@ export class LineWriter {
         PRAGMA page_size = 8192; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = -4096;
         PRAGMA wal_autocheckpoint = 2000; PRAGMA journal_size_limit = 33554432; PRAGMA temp_store = MEMORY;
       `)
-      useSchema(db, SCHEMA_VERSION, LINES_SCHEMA)
+      useSchema(db, SCHEMA_VERSION, `${LINES_SCHEMA} ${SERVICES_SCHEMA};`)
       shares = new LineShares(db)
     })
     this.#shares = shares
@@ -119,6 +119,9 @@ export class LineWriter {
   expire({ beforeMs }: { beforeMs: number }): LineCounts & { isDone: boolean } {
     const old = this.#removeOld(beforeMs)
     if (!old.isDone) return old
+
+    // Indexing an existing store reads all of it, which must not delay or prevent opening it.
+    this.#db.exec(`${TRACES_SCHEMA}; ${SERVICES_SCHEMA}`)
 
     const excess = excessTraceLines(this.#db, this.#projects, this.#bytesMax)
     return excess ? { removed: [...old.removed, ...this.#remove(excess)], isDone: false } : old

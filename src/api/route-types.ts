@@ -28,7 +28,7 @@ import type { DASHBOARD_METRICS } from '../telemetry/contract/dashboard-schemas.
 import type { LOG_FILTER, LOG_OWNER, LOG_SOURCES, LOGS_CLEARED } from '../telemetry/contract/log-schemas.ts'
 import type { EVENT_FILTER, EVENT_PAGE } from '../telemetry/contract/timeline-schemas.ts'
 import type * as traces from '../telemetry/contract/trace-schemas.ts'
-import type { WHY_ANSWER } from '../telemetry/contract/why-schemas.ts'
+import type { WHY_ANSWER, WHY_ANSWERS } from '../telemetry/contract/why-schemas.ts'
 import type { RouteKey } from '../access/rights/access-table.ts'
 import type * as pkiIn from './certificates/requests.ts'
 import type * as pki from '../pki/contract/api-schemas.ts'
@@ -182,6 +182,7 @@ export interface RouteSchemas {
   'GET /api/events': { query: typeof EVENT_FILTER; response: typeof EVENT_PAGE }
   'GET /api/events/follow': { query: typeof timelineIn.FOLLOW_EVENTS_QUERY }
   'GET /api/why/{kind}/{name}': { response: typeof WHY_ANSWER }
+  'GET /api/projects/{project}/why': { response: typeof WHY_ANSWERS }
   'GET /api/alerts': { response: typeof ALERTS }
   'POST /api/alerts/acknowledge': { body: typeof timelineIn.ACKNOWLEDGE_ALERT_BODY; response: typeof timeline.DONE }
   'POST /api/alerts/silences': { body: typeof SILENCE_REQUEST; response: typeof SILENCE }

@@ -238,6 +238,7 @@ export const ACCESS = {
   'POST /api/projects/{project}/access': ADMINS,
   'GET /api/data-safety': { ...VIEWERS, check: 'handler', tokens: ['agent'] },
   'POST /api/projects/{project}/copies': { ...OPERATORS, check: 'project', job: 'add copies of data' },
+  'GET /api/projects/{project}/why': { ...VIEWERS, check: 'project', tokens: ['agent'] },
   'GET /api/projects/{project}/loss': { ...VIEWERS, check: 'project' },
   'GET /api/projects/{project}/definitions': { ...OPERATORS, check: 'project' }, // may contain variables
   'GET /api/projects/{project}/rehearsal': { ...OPERATORS, check: 'handler', tokens: ['deploy', 'agent'] }, // may contain variables

@@ -15,19 +15,22 @@ import {
   positionOf,
   timelineEventWire,
 } from '../../telemetry/contract/timeline-schemas.ts'
-import { WHY_ANSWER, WHY_KINDS } from '../../telemetry/contract/why-schemas.ts'
+import { WHY_ANSWER, WHY_ANSWERS, WHY_KINDS } from '../../telemetry/contract/why-schemas.ts'
 import { bodyOf } from '../server/response-schemas.ts'
 import { routesOf } from '../server/routes.ts'
 import { FOLLOW_EVENTS_QUERY } from './requests.ts'
 import { sourcesFor } from '../../access/rights/visible-sources.ts'
 import type { Permit } from '../../access/rights/permit.ts'
 import type { Rights } from '../../access/rights/rights.ts'
+import { projectRequests } from '../../access/projects/project-requests.ts'
+import { PROJECT_NAME } from '../../deploy/contract/deployment-schemas.ts'
 import { encodePath } from '../../base/net/web-paths.ts'
 
 /** Routes for the cluster timeline and for `why` explanations. Coordinator only. */
 export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
   const route = routesOf(app, 'events')
   const { membership, services } = needs
+  const { known } = projectRequests(needs)
   const timeline = (rights: Rights) =>
     coordinatorPart(sourcesFor(needs, rights).timeline, membership, 'store the cluster timeline')()
 
@@ -69,6 +72,24 @@ export function registerTimelineRoutes(app: App, needs: RouteNeeds): void {
       )
       events.once('close', () => slot[Symbol.dispose]())
       return reply.type('text/event-stream; charset=utf-8').send(events)
+    },
+  })
+
+  route('GET /api/projects/{project}/why', {
+    operationId: 'explainProject',
+    summary: 'Explain the state of each service of a project',
+    params: z.object({ project: PROJECT_NAME }),
+    response: { 200: WHY_ANSWERS },
+    handler: async ({ params: { project }, rights }) => {
+      if (!needs.why) throw coordinatorOnly(membership, 'explain the state of services, nodes and hosts')
+
+      const names = known(project, rights).services.filter(rights.visible().hasService)
+      const own = rights.own()
+      const options = {
+        mayProbe: rights.may('GET /api/hosts/{host}/check') && names.every((name) => rights.has(own, 'service', name)),
+        ...(!rights.seesAll && { sources: sourcesFor(needs, rights) }),
+      }
+      return { answers: await needs.why.whyServices(names, options) }
     },
   })
 

@@ -75,6 +75,8 @@ export const WHY_ANSWER = z
 export type WhyAnswer = z.infer<typeof WHY_ANSWER>
 export type WhyCategory = NonNullable<WhyAnswer['cause']>['what']
 
+export const WHY_ANSWERS = z.object({ answers: z.array(WHY_ANSWER) })
+
 export interface WhyOptions {
   /** Whether the diagnosis may send network probes to check that a host is reachable. */
   mayProbe?: boolean
@@ -88,4 +90,6 @@ export interface WhyOptions {
 export interface WhySource {
   /** @returns undefined if there is no current or historical record of the service, node or host */
   why(kind: WhyKind, name: string, options?: WhyOptions): Promise<WhyAnswer | undefined>
+  /** Explains several services, and reads what they have in common only once. Leaves out those that are unknown. */
+  whyServices(names: readonly string[], options: WhyOptions): Promise<WhyAnswer[]>
 }

@@ -97,6 +97,7 @@ export const FOR_AGENTS = [
     ...[
       '',
       '/variables',
+      '/why',
       '/rehearsal',
       '/revisions',
       '/revisions/{revision}/builds',
@@ -229,6 +230,7 @@ export const EXPECTED: [effect: string, allowed: readonly Caller[], ways: Way[]]
         'projects/{project}/limits',
         'projects/{project}/access',
         'projects/{project}/loss',
+        'projects/{project}/why',
         'outdated',
         'projects/{project}/variables',
         'projects/{project}/revisions/{revision}/builds',

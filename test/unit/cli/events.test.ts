@@ -151,9 +151,12 @@ test("why explains a project's shared cause once, before its healthy services", 
   node.answers['GET /api/projects/shop'] = { body: project }
   node.answers['GET /api/status'] = { body: {} }
   const healthy = { ...ANSWER, state: 'well', summary: 'The job has run.', cause: undefined, parts: undefined }
-  node.answers['GET /api/why/service/shop-report'] = { body: healthy }
-  node.answers['GET /api/why/service/shop-db'] = { body: { ...ANSWER, summary: 'The database is down.', logs: [] } }
-  node.answers['GET /api/why/service/shop-web'] = { body: { ...ANSWER, summary: 'The site is down.' } }
+  const answers = [
+    healthy,
+    { ...ANSWER, summary: 'The database is down.', logs: [] },
+    { ...ANSWER, summary: 'The site is down.' },
+  ]
+  node.answers['GET /api/projects/shop/why'] = { body: { answers } }
 
   const { output, stderr } = await user.run('why', 'shop')
   assert.match(
@@ -162,6 +165,12 @@ test("why explains a project's shared cause once, before its healthy services", 
     stderr,
   )
   assert.equal(output.match(/Make room/g)?.length, 1)
+
+  // A leader of 3.20 explains one service at a time.
+  node.answers['GET /api/projects/shop/why'] = problem('P2P_HTTP_NOT_FOUND', 404)
+  for (const [index, name] of project.services.entries())
+    node.answers[`GET /api/why/service/${name}`] = { body: answers[index] }
+  assert.equal((await user.run('why', 'shop')).output, output)
 })
 
 test('why rejects an unknown name', async (t) => {

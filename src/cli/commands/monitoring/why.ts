@@ -1,6 +1,6 @@
 import { type Command, Option } from '@commander-js/extra-typings'
 import type { ApiProject, WhyAnswer } from '../../../api/types.ts'
-import { CliError, messageOf, P2PError } from '../../../base/errors.ts'
+import { CliError, codeOf, messageOf, P2PError } from '../../../base/errors.ts'
 import { isServiceName } from '../../../base/services/service-name.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withReport } from '../../../client/options.ts'
@@ -15,6 +15,8 @@ import { findProject } from '../../../client/session/find-project.ts'
 
 type Kind = WhyAnswer['kind']
 
+/** The leader may run a test container on each node of a project. */
+const PROJECT_TIMEOUT_MS = 120_000
 const STATE_STYLES = { well: 'green', degraded: 'yellow', down: 'red', stopped: 'dim' } as const
 /** These error codes mean that no service, node or host (whichever was requested) has the given name. */
 const UNKNOWN: ReadonlySet<string> = new Set([
@@ -48,9 +50,7 @@ async function why(cli: CliContext, name: string, flags: FlagsOf<typeof whyComma
   const ask = (kind: Kind): Promise<WhyAnswer> => session.call('GET /api/why/{kind}/{name}', { params: { kind, name } })
   const project = flags.kind === undefined && isServiceName(name) ? await findProject(session, name) : undefined
   if (project) {
-    const answers: WhyAnswer[] = []
-    for (const service of project.services)
-      answers.push(await session.call('GET /api/why/{kind}/{name}', { params: { kind: 'service', name: service } }))
+    const answers = await projectAnswers(session, project)
     const pushed = await pushText(session, name)
     return show(cli, flags.output, answers, () => pushed + changeText(project, pushed) + projectText(cli, answers))
   }
@@ -64,6 +64,21 @@ async function why(cli: CliContext, name: string, flags: FlagsOf<typeof whyComma
     if (pushed === '') throw error
     await show(cli, flags.output, [], () => pushed)
   }
+}
+
+async function projectAnswers(session: Session, { name: project, services }: ApiProject): Promise<WhyAnswer[]> {
+  try {
+    const request = { params: { project }, timeoutMs: PROJECT_TIMEOUT_MS }
+    return (await session.call('GET /api/projects/{project}/why', request)).answers
+  } catch (error) {
+    // A leader of 3.20 lacks the route.
+    if (codeOf(error) !== 'P2P_HTTP_NOT_FOUND') throw error
+  }
+
+  const answers: WhyAnswer[] = []
+  for (const name of services)
+    answers.push(await session.call('GET /api/why/{kind}/{name}', { params: { kind: 'service', name } }))
+  return answers
 }
 
 /** Says why a project differs from its branch, and what its last push warned of. @param name of the project, or one of its services or hosts */

@@ -1,11 +1,12 @@
 import { SUPERVISION_LOGGER } from '../../../base/logging/log-search.ts'
 import { DATA_REMINDERS } from '../../contract/advisories.ts'
 import type { LogLine, LogReader } from '../../contract/log-line.ts'
+import { Semaphore } from '../../../base/async/semaphore.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { Membership } from '../../../base/cluster/member.ts'
 import type { HostFinding } from '../../../gateway/contract/gateway-admin.ts'
 import type { Clock } from '../../../base/time.ts'
-import type { Timeline, TimelineEvent } from '../../contract/timeline.ts'
+import type { Timeline, TimelineEvent, TimelineFilter } from '../../contract/timeline.ts'
 import { ownValue } from '../../../base/json/own-value.ts'
 import type { DashboardSource } from '../../contract/dashboard-source.ts'
 import type { NodeService } from '../../contract/dashboard-schemas.ts'
@@ -27,7 +28,7 @@ export interface ClusterWhyNeeds extends ContainerProbeNeeds {
   membership: Membership
   metrics: Pick<DashboardSource, 'services' | 'metrics' | 'hosts'>
   problems: ProblemSource
-  deployments: { list(): readonly DeploymentStatus[] }
+  deployments: { list(services: readonly string[]): readonly DeploymentStatus[] }
   operations?: OperationList
   databases?: Pick<DatabaseWatch, 'refresh'>
   timeline: Timeline
@@ -40,20 +41,56 @@ const EVENTS_MAX = 100
 const LINES_MAX = 20
 const NODES_MAX = 8
 const SINCE_MS = 7 * 86_400_000
+const SERVICES_AT_ONCE = 4
+
+/** What is the same for all services of one request, and is therefore read only once. */
+interface SharedFacts extends ContainerProbeNeeds {
+  events(filter: TimelineFilter): Promise<TimelineEvent[]>
+  problems(): Promise<ProblemList>
+}
 
 /** Creates the component behind `p2p why`. It gathers the coordinator's data about a service, node or host and diagnoses any problem. */
 export function createClusterWhy(needs: ClusterWhyNeeds): WhySource {
   const answers = { service: serviceAnswer, node: nodeAnswer, host: hostAnswer }
   return {
-    why(kind, name, options = {}) {
-      const {
-        dashboard: metrics = needs.metrics,
-        problems = needs.problems,
-        timeline = needs.timeline,
-        logs = needs.logs,
-      } = options.sources ?? {}
-      return answers[kind]({ ...needs, metrics, problems, timeline, logs }, name, options)
+    why: (kind, name, options = {}) => answers[kind](withSources(needs, options), name, options),
+
+    async whyServices(names, options) {
+      const own = withSources(needs, options)
+      const shared = sharedFacts(own, names)
+      const turns = new Semaphore(SERVICES_AT_ONCE)
+      const found = await Promise.all(names.map((name) => turns.run(() => serviceAnswer(own, name, options, shared))))
+      return found.filter((answer) => answer !== undefined)
     },
+  }
+}
+
+function withSources(needs: ClusterWhyNeeds, { sources = {} }: WhyOptions): ClusterWhyNeeds {
+  const { dashboard: metrics = needs.metrics, problems = needs.problems } = sources
+  const { timeline = needs.timeline, logs = needs.logs } = sources
+  return { ...needs, metrics, problems, timeline, logs }
+}
+
+function sharedFacts(needs: ClusterWhyNeeds, services: readonly string[]): SharedFacts {
+  const { clock, timeline, databases, problems, checkFirewall } = needs
+  return {
+    events: remembered((filter: TimelineFilter) => eventsOf(timeline, clock.wallMs(), filter)),
+    checkFirewall: checkFirewall && remembered(checkFirewall),
+    problems: remembered(async () => {
+      await Promise.all(services.map(async (service) => databases?.refresh(service)))
+      return problems.list()
+    }),
+  }
+}
+
+/** Reads only once for equal arguments. */
+function remembered<Args extends unknown[], T>(read: (...args: Args) => Promise<T>): (...args: Args) => Promise<T> {
+  const results = new Map<string, Promise<T>>()
+  return (...args) => {
+    const key = JSON.stringify(args)
+    const result = results.get(key) ?? read(...args)
+    results.set(key, result)
+    return result
   }
 }
 
@@ -61,10 +98,11 @@ async function serviceAnswer(
   needs: ClusterWhyNeeds,
   name: string,
   { mayProbe = false }: WhyOptions,
+  shared = sharedFacts(needs, [name]),
 ): Promise<WhyAnswer | undefined> {
   const { clock, membership, metrics, deployments, timeline, logs } = needs
   const [state] = metrics.services({ names: [name] })
-  const deployed = deployments.list().find(({ deployment }) => deployment.service === name)
+  const deployed = deployments.list([name]).find(({ deployment }) => deployment.service === name)
   const operation = state ? undefined : pendingDeploy(needs.operations, name)
   if (operation !== undefined) {
     const text = 'Its first deploy is in progress'
@@ -87,18 +125,15 @@ async function serviceAnswer(
     const member = membership.get(nodeId)
     return member ? [{ nodeId, status: member.status }] : []
   })
-  const deaths = await Promise.all(
-    nodes.map(({ nodeId }) => eventsOf(timeline, clock.wallMs(), { nodeId, kinds: ['member'] })),
-  )
+  const deaths = await Promise.all(nodes.map(({ nodeId }) => shared.events({ nodeId, kinds: ['member'] })))
   const events = [...ownEvents, ...deaths.flat()].sort(newestFirst)
-  const elsewhere = await eventsOf(timeline, clock.wallMs(), { kinds: ['deploy', 'health', 'member'] })
+  const elsewhere = await shared.events({ kinds: ['deploy', 'health', 'member'] })
   // Two queries are needed. One finds the lines that the service wrote, and the other finds the lines that nodes wrote about the service.
-  const [own, named] = await Promise.all([
+  const [own, named, listed] = await Promise.all([
     logs.query({ service: name, logger: 'Service.', level: 'WARNING' }, { limit: LINES_MAX }),
     logs.query({ service: name, logger: SUPERVISION_LOGGER, level: 'WARNING' }, { limit: LINES_MAX }),
-    needs.databases?.refresh(name),
+    shared.problems(),
   ])
-  const listed = needs.problems.list()
   const facts: ServiceWhyFacts = {
     nowMs: clock.wallMs(),
     name,
@@ -130,7 +165,7 @@ async function serviceAnswer(
   const features = deployed?.deployment.requires ?? []
   if (!mayProbe || !features.includes('containers')) return answer
 
-  return withContainerProbe(needs, answer, { nodes, connectsToNode: features.includes('uses') })
+  return withContainerProbe(shared, answer, { nodes, connectsToNode: features.includes('uses') })
 }
 
 /** Returns the reason why a rollout is waiting, either as a whole or on one of its nodes. */
@@ -196,11 +231,7 @@ async function nodeAnswer(needs: ClusterWhyNeeds, nodeId: string): Promise<WhyAn
   })
 }
 
-async function eventsOf(
-  timeline: Timeline,
-  nowMs: number,
-  filter: Parameters<Timeline['query']>[0],
-): Promise<TimelineEvent[]> {
+async function eventsOf(timeline: Timeline, nowMs: number, filter: TimelineFilter): Promise<TimelineEvent[]> {
   const page = await timeline.query({ ...filter, sinceMs: nowMs - SINCE_MS }, { limit: EVENTS_MAX })
   // Omit alert events, because they only repeat the events that caused them.
   return page.events.filter(({ kind }) => kind !== 'alert')

@@ -609,6 +609,7 @@ const SAMPLES: Record<AskedKey, (node: StubNode) => { path: string; init?: Reque
     init: jsonBody({ hosts: [{ host: 'shop.example' }] }),
     status: 202,
   }),
+  'GET /api/projects/{project}/why': () => ({ path: '/api/projects/shop/why' }),
   'GET /api/projects/{project}/loss': () => ({ path: '/api/projects/shop/loss' }),
   'GET /api/data-safety': () => ({ path: '/api/data-safety' }),
   'POST /api/projects/{project}/copies': () => ({

@@ -42,4 +42,5 @@ export const stubWhy: WhySource = {
     name === 'inventory' || name === 'worker-1'
       ? { kind, name, state: 'well', summary: `${name} is well.`, problems: [], before: [], logs: [] }
       : undefined,
+  whyServices: async () => [],
 }

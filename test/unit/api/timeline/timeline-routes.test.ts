@@ -91,7 +91,7 @@ test('explains the host that serves a hostname or path, and probes what was aske
   const hosts = () => [{ name: '*.shop.example', path: '/', service: 'shop', by: 'ada', atMs: 0 }]
   await using node = await startStubNode({
     gatewayAdmin: { hosts } as never,
-    why: { why: async (_kind, name, options) => void asked.push([name, options?.requested]) },
+    why: { ...stubWhy, why: async (_kind, name, options) => void asked.push([name, options?.requested]) },
   })
   const token = await node.tokenFor('viewer')
   for (const name of ['Blue.shop.example', 'blue.shop.example%2Fcart', 'a.b.shop.example'])

@@ -64,6 +64,43 @@ test('reports a service as down and names its nodes when they are all dead', asy
   assert.equal(await why.why('service', 'nothing'), undefined)
 })
 
+test("a project's services get the answers that they get alone, and what they share is read once", async (t) => {
+  const clock = new SimulatedClock()
+  const membership = new StubMembership('c1')
+  const names = ['web', 'mail', 'stock', 'search', 'billing', 'admin']
+  const services = names.map((name) => ({ name, version: '1', description: '', health: 'healthy' as const, methods: [] }))
+  membership.set({ cluster: 'blue', role: 'coordinator', nodeId: 'c1' }, services)
+
+  const { problems } = clusterProblems([
+    { id: 'service/mail', severity: 'error', title: 'mail is down', detail: 'It exited', service: 'mail', cause: 'exit' },
+  ])
+  const list = t.mock.method(problems, 'list')
+  const query = t.mock.fn(async (_filter: TimelineFilter) => ({ events: [] }))
+  const checkFirewall = t.mock.fn(async () => ({}))
+  const statusOf = (service: string) => ({
+    deployment: { service, requires: ['containers', 'uses'] },
+    instances: [],
+    problems: [],
+  })
+  const why = createClusterWhy({
+    clock,
+    membership,
+    metrics: new ClusterMetrics({ clock, membership }),
+    problems,
+    checkFirewall,
+    deployments: { list: (asked: string[]) => asked.map(statusOf) },
+    timeline: { query },
+    logs: { query: async () => ({ lines: [] }) },
+  } as unknown as ClusterWhyNeeds)
+
+  const together = await why.whyServices([...names, 'unknown'], { mayProbe: true })
+  assert.equal(list.mock.callCount(), 1)
+  assert.equal(checkFirewall.mock.callCount(), 1)
+  assert.equal(query.mock.calls.filter(({ arguments: [filter] }) => !filter.service).length, 2)
+
+  assert.deepEqual(together, await Promise.all(names.map((name) => why.why('service', name, { mayProbe: true }))))
+})
+
 test('reports a standby that cannot take over as degraded', async () => {
   const clock = new SimulatedClock()
   const membership = new StubMembership('c1')

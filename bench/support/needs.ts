@@ -29,6 +29,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   dockerfiles: [...ENGINE, 'docker-registry', 'go', 'bubblewrap'],
   drill: [NAMESPACES, ETCD, SERVERS, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14', 'knot, bind'],
   etcd: [ETCD],
+  everyday: [NAMESPACES, SERVERS, 'bubblewrap', 'chromium', 'restic 0.14'],
   failover: [ETCD],
   'far-link': [NAMESPACES, 'delay line'],
   gateway: [SERVERS, 'caddy'],

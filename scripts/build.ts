@@ -215,7 +215,9 @@ const ZOD_CUTS = Object.fromEntries(
  * Frequently used commands. Each also gets a bundle of its own, which bin/p2p.cjs prefers: one CommonJS file loads several times faster than
  * the forty chunks that such a command shares with the rest of the program.
  */
-const FREQUENT_COMMANDS = ['nodes', 'services', 'call', 'logs', 'status', 'events', 'why']
+const FREQUENT_COMMANDS =
+  `nodes services projects status why history operations jobs alerts logs events trace top metrics audit
+  tasks call exec env secrets restart undo rollback backups`.split(/\s+/)
 /** The same for commands that always need the packages below, which are therefore part of their bundles and their code caches. */
 const PACKING_COMMANDS = ['deploy', 'plan']
 const PACKING_PACKAGES = ['yaml', 'semver', 'zod']
@@ -264,7 +266,7 @@ const lazyChildProcess: Plugin = {
   setup(pluginBuild) {
     pluginBuild.onResolve({ filter: /^node:child_process$/ }, ({ path }) => ({ path, namespace: 'lazy' }))
     pluginBuild.onLoad({ filter: /.*/, namespace: 'lazy' }, ({ path }) => ({
-      contents: ['execFile', 'spawn', 'spawnSync']
+      contents: ['execFile', 'execFileSync', 'spawn', 'spawnSync']
         .map((name) => `export const ${name} = (...args) => process.getBuiltinModule('${path}').${name}(...args)`)
         .join('\n'),
     }))
@@ -294,9 +296,12 @@ function buildCommands(): Promise<BuildResult<{ write: false; metafile: true }>>
       build({
         ...COMMON_JS,
         entryPoints: { [`chunks/command-${command.name}`]: join(root, 'bin/command.ts') },
-        ...(PACKING_COMMANDS.includes(command.name)
-          ? { plugins: [onlyCommand(command), ...PROGRAM.plugins], ...withModuleUrl(`command-${command.name}.cjs`) }
-          : { plugins: [onlyCommand(command), lazyChildProcess, ...PROGRAM.plugins] }),
+        plugins: [
+          onlyCommand(command),
+          ...(PACKING_COMMANDS.includes(command.name) ? [] : [lazyChildProcess]),
+          ...PROGRAM.plugins,
+        ],
+        ...withModuleUrl(`command-${command.name}.cjs`),
       }),
     ),
   ]

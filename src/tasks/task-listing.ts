@@ -1,8 +1,8 @@
 /* The order and the pages of a list of tasks from several stores: dead tasks first, and then the newest first. */
 import { messageOf } from '../base/errors.ts'
 import type { TaskFilter, TaskSummary } from './contract/task-admin.ts'
-import { TASK_STATES, type TaskList, type TaskStates } from './contract/task-list.ts'
-import { TASK_CURSOR } from './contract/task-schemas.ts'
+import type { TaskList, TaskStates } from './contract/task-list.ts'
+import { TASK_STATES, TASK_CURSOR } from './contract/task-filters.ts'
 import type { NodeQueues } from './node-queues.ts'
 import { noTasks } from './queue/task-counts.ts'
 import type { TaskQueue } from './queue/task-queue.ts'

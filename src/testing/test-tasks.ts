@@ -7,7 +7,7 @@ import {
   type TaskState,
 } from '../service/index.ts'
 import type { ServiceProxy, TaskClient } from '../service/sdk/index.ts'
-import { TASK_STATES } from '../tasks/contract/task-list.ts'
+import { TASK_STATES } from '../tasks/contract/task-filters.ts'
 import { findTasks, readContents } from '../tasks/index.ts'
 import { principalOf } from './test-node.ts'
 import type { TestQueue } from './test-queue.ts'

@@ -10,15 +10,15 @@ import type { Membership } from '../../base/cluster/member.ts'
 import type { Projects } from '../../deploy/contract/project.ts'
 import type { Secrets, ValueMask } from '../../deploy/contract/secrets.ts'
 import type { TaskAdmin, TaskChange, TaskRecord, TaskSearch, TaskSummary } from '../../tasks/contract/task-admin.ts'
-import {
-  type ChangedTasks,
-  type ListedTask,
-  statesIn,
-  type TaskDetails,
-  type TaskPage,
-  type TaskCriteria,
-  type UnknownStore,
+import type {
+  ChangedTasks,
+  ListedTask,
+  TaskDetails,
+  TaskPage,
+  TaskCriteria,
+  UnknownStore,
 } from '../../tasks/contract/task-schemas.ts'
+import { statesIn } from '../../tasks/contract/task-filters.ts'
 import { HIDDEN } from '../rights/hide-names.ts'
 import type { Permit } from '../rights/permit.ts'
 import type { Rights } from '../rights/rights.ts'

@@ -27,3 +27,7 @@ export function periodsText(periods: readonly { from: string; to: string }[]): s
   })
   return texts.join(', and ')
 }
+
+export function earlierBackupsText(name: string): string {
+  return `The repository has backups of an earlier ${name}. They are not pruned until you restore one: p2p backups restore ${name}`
+}

@@ -75,8 +75,6 @@ const DEFAULT_SETTINGS = BACKUP_SETTINGS.pick({
 })
 export type DefaultSettings = z.infer<typeof DEFAULT_SETTINGS>
 
-export const BACKUP_DEFAULTS = { cron: '0 3 * * *', 'time-zone': 'UTC', keep: '7d,4w,6m' } as const
-
 /** Returns why the settings contradict each other, if they do. */
 export function backupSettingsProblem(settings: ChosenBackups): string | undefined {
   const { to, dump, load, live, files, logical, continuous, credentials } = settings
@@ -146,10 +144,6 @@ export function unloggedNotes(name: string, { unlogged }: Pick<CopiedServer, 'un
   return [
     `A physical backup of ${name} has no rows of unlogged tables, so these come back empty: ${unlogged}. To keep their rows, run ALTER TABLE … SET LOGGED, or back up with --logical`,
   ]
-}
-
-export function earlierBackupsText(name: string): string {
-  return `The repository has backups of an earlier ${name}. They are not pruned until you restore one: p2p backups restore ${name}`
 }
 
 export const BACKUP_ID = describe(

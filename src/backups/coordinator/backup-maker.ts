@@ -4,12 +4,12 @@ import { messageOf } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import { isoTime } from '../../base/time.ts'
 import {
-  BACKUP_DEFAULTS,
   type BackupFormat,
   type BackupSettings,
   destinationOf,
   type ServiceBackup,
 } from '../contract/service-backups.ts'
+import { BACKUP_DEFAULTS } from '../contract/backup-defaults.ts'
 import {
   BACKUPS_MAX,
   PRUNED_MAX,

@@ -4,14 +4,14 @@ import { nextRunMs } from '../../base/text/cron.ts'
 import type { Random } from '../../base/random.ts'
 import { SerialQueue } from '../../base/async/serial-queue.ts'
 import { DAY_MS, HOUR_MS, isoTime, MINUTE_MS } from '../../base/time.ts'
-import {
-  BACKUP_DEFAULTS,
-  type BackupKey,
-  type BackupSettings,
-  type ChosenBackups,
-  type ServiceBackup,
-  type ServiceBackupStatus,
+import type {
+  BackupKey,
+  BackupSettings,
+  ChosenBackups,
+  ServiceBackup,
+  ServiceBackupStatus,
 } from '../contract/service-backups.ts'
+import { BACKUP_DEFAULTS } from '../contract/backup-defaults.ts'
 import type { DataPlace } from '../../deploy/plan/service-plan.ts'
 
 const PREFIX = 'deploy/service-backups/'

@@ -4,7 +4,6 @@ import { DeployError } from '../../base/errors.ts'
 import { requireConfirmed } from '../../base/cluster/recovery.ts'
 import { isServiceName } from '../../base/services/service-name.ts'
 import {
-  BACKUP_DEFAULTS,
   type BackupOperation,
   backupSettingsProblem,
   type ChosenBackups,
@@ -12,6 +11,7 @@ import {
   type DefaultSettings,
   type ServiceBackups,
 } from '../contract/service-backups.ts'
+import { BACKUP_DEFAULTS } from '../contract/backup-defaults.ts'
 import { overrideSettings } from '../contract/shared-backups.ts'
 import { backupCommand } from '../plan/backup-advice.ts'
 import { chosenOf } from '../plan/backup-settings.ts'

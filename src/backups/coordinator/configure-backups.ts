@@ -1,11 +1,7 @@
 import { messageOf } from '../../base/errors.ts'
 import type { Clock } from '../../base/time.ts'
-import {
-  type BackupSettings,
-  type ChosenBackups,
-  earlierBackupsText,
-  type ServiceBackups,
-} from '../contract/service-backups.ts'
+import type { BackupSettings, ChosenBackups, ServiceBackups } from '../contract/service-backups.ts'
+import { earlierBackupsText } from '../contract/backup-progress.ts'
 import type { RepositoryAccess, TaskOf } from '../contract/backup-task.ts'
 import type { BackupWork } from './backup-work.ts'
 import type { BackupRecord } from './backup-records.ts'

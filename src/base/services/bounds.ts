@@ -44,3 +44,9 @@ export const RELEASE_COMMAND_OUTPUT = { linesMax: 100, charactersMax: 300 } as c
 
 /** Maximum number of unused data directories in a node's report. */
 export const UNUSED_DATA_MAX = 1_024
+
+/** Maximum run time of a `p2p exec` command. */
+export const COMMAND_SECONDS_MAX = 86_400
+
+/** Signals that a user may send to a command. */
+export const COMMAND_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const

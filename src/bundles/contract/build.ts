@@ -102,5 +102,4 @@ export const KEPT_PACKAGES = 20
 export const OUTPUT_FOLDER = 'app'
 export const LISTS_FOLDER = 'layers'
 
-/** Marks our own notes and guesses in a build's log, which the CLI shows even if it hides the rest. */
-export const BUILD_NOTE_PREFIX = 'p2p: '
+export { BUILD_NOTE_PREFIX } from './build-notes.ts'

@@ -1,9 +1,8 @@
 import { z } from 'zod'
 import { SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { SCRIPT } from '../../runtime/contract/script.ts'
+import { COMMAND_SECONDS_MAX, COMMAND_SIGNALS } from '../../base/services/bounds.ts'
 
-/** Maximum run time of a `p2p exec` command. */
-export const COMMAND_SECONDS_MAX = 86_400
 const COMMAND_SECONDS = 3_600
 const WORDS_MAX = 256
 const WORD_LENGTH_MAX = 32_768
@@ -61,8 +60,6 @@ export const COMMAND_EVENT = z.object({
 
 export type CommandEvent = z.infer<typeof COMMAND_EVENT>
 
-/** Signals that a user may send to a command. */
-export const COMMAND_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 /** Maximum size of one input chunk. */
 export const INPUT_PART_BYTES_MAX = 512 * 1024
 

@@ -71,17 +71,6 @@ export interface CopyGrowth {
   requestFor(project: string, rights: ProjectRequest['rights']): Promise<ProjectRequest>
 }
 
-/** Selects the data of a project, a service or a directory. */
-export function dataNamed(all: readonly DataSafety[], name: string): DataSafety[] {
-  return all.filter((each) => each.project === name || each.name === name || each.services.includes(name))
-}
-
-export function riskLines(all: readonly DataSafety[], causes?: readonly DataRisk['cause'][]): string[] {
-  const risks = all.flatMap((each) => each.risks).filter(({ cause }) => causes?.includes(cause) ?? true)
-  const byFix = Map.groupBy(risks, ({ fix }) => fix)
-  return [...byFix].map(([fix, same]) => `${[...new Set(same.map(({ text }) => text))].join('. ')}. ${fix}`)
-}
-
 export function copiesText({ copies: { complete, wanted }, stored_in: database }: DataSafety): string {
   return `${complete ?? 'unknown'} of ${wanted}${database === undefined ? '' : `, in ${database}`}`
 }

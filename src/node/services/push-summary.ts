@@ -1,5 +1,6 @@
-import { dataNamed, riskLines } from '../../machines/contract/data-safety.ts'
-import { earlierBackupsText, type ServiceBackups } from '../../backups/contract/service-backups.ts'
+import { dataNamed, riskLines } from '../../machines/contract/data-risks.ts'
+import type { ServiceBackups } from '../../backups/contract/service-backups.ts'
+import { earlierBackupsText } from '../../backups/contract/backup-progress.ts'
 import type { Membership } from '../../base/cluster/member.ts'
 import { toSnakeCase } from '../../base/json/field-names.ts'
 import { addressForDns } from '../../base/net/private-address.ts'

@@ -1,5 +1,5 @@
 /* What the leader can find and change among all tasks. It checks no rights and masks nothing. */
-import type { TaskStateName } from './task-list.ts'
+import type { TaskStateName } from './task-filters.ts'
 import type { ChangedTasks, ListedTask, TaskAction, TaskPage, TimelineEntry, UnknownStore } from './task-schemas.ts'
 
 /** Selects tasks. An absent field matches every task. */

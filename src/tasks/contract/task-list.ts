@@ -1,7 +1,5 @@
 import { z } from 'zod'
-
-export const TASK_STATES = ['waiting', 'running', 'sleeping', 'succeeded', 'dead', 'cancelled'] as const
-export type TaskStateName = (typeof TASK_STATES)[number]
+import { TASK_STATES } from './task-filters.ts'
 
 /** The same, as `system/list_tasks` names them. `aside` is its name for `dead`. */
 export const LISTED_STATES = ['waiting', 'running', 'sleeping', 'succeeded', 'aside', 'cancelled'] as const

@@ -1,23 +1,11 @@
 /* The requests and responses of `/api/tasks`. */
 import { z } from 'zod'
-import { STATE_COUNTS, TASK_STATES, type TaskStateName } from './task-list.ts'
-
-export const TASKS_PER_PAGE_MAX = 500
-
-/** The position of the last task of a page: whether it is dead, its place in the order of arrival, and its store. */
-export const TASK_CURSOR = /^(aside|waiting):(\d{1,15})(?::([\w-]{1,63}))?$/
-
-export const STATE_CHOICES = [...TASK_STATES, 'unfinished', 'all'] as const
-export type StateChoice = (typeof STATE_CHOICES)[number]
+import { STATE_COUNTS } from './task-list.ts'
+import { TASK_STATES, STATE_CHOICES, TASKS_PER_PAGE_MAX, TASK_CURSOR, TASK_ID_PATTERN } from './task-filters.ts'
 
 export const TASK_CHANGES = ['retry', 'cancel', 'drop'] as const
 export const TASK_ACTIONS = [...TASK_CHANGES, 'signal'] as const
 export type TaskAction = (typeof TASK_ACTIONS)[number]
-
-export function statesIn(choice: StateChoice): readonly TaskStateName[] {
-  if (choice === 'unfinished') return ['waiting', 'running', 'sleeping', 'dead']
-  return choice === 'all' ? TASK_STATES : [choice]
-}
 
 const NAME = z.string().min(1).max(128)
 const STATE = z.enum(STATE_CHOICES).describe('`unfinished` is waiting, running, sleeping or dead')
@@ -38,7 +26,7 @@ export const TASKS_QUERY = TASK_CRITERIA.extend({
   cursor: z.string().regex(TASK_CURSOR).optional().describe('`next_cursor` of the previous page'),
 })
 
-export const TASK_PARAMS = z.object({ task: z.string().regex(/^[\w.:-]{1,128}$/, "expected a task's ID") })
+export const TASK_PARAMS = z.object({ task: z.string().regex(TASK_ID_PATTERN, "expected a task's ID") })
 
 export const SIGNAL_REQUEST = z.strictObject({
   name: NAME.describe('The name that the task passes to `waitFor`'),

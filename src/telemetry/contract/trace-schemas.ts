@@ -1,13 +1,9 @@
 import { z } from 'zod'
 import { describe, SCHEMA_DOCS } from '../../base/json/schema-docs.ts'
 import { LOG_CRITERIA, LOG_LINE } from './log-schemas.ts'
+import { KEEP_REASONS, TRACES_LISTED_MAX } from './trace-filters.ts'
 
 export const TRACE_ID = z.string().regex(/^[\da-f]{32}$/, 'Expected a trace ID of 32 lowercase hex digits')
-
-export const KEEP_REASONS = ['failed', 'slow'] as const
-export type KeepReason = (typeof KEEP_REASONS)[number]
-
-export const TRACES_LISTED_MAX = 200
 
 export const TRACE_PARAMS = z.strictObject({ id: TRACE_ID })
 

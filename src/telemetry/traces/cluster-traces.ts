@@ -4,15 +4,8 @@ import { recordOf, tryParseJson } from '../../base/json/parse-json.ts'
 import { roundTo } from '../../base/text/rounded.ts'
 import { delay, isoTime } from '../../base/time.ts'
 import { isAppLine, type LogFilter, type LogLine, type LogReader, serviceOfLogger } from '../contract/log-line.ts'
-import {
-  type Flow,
-  type Flows,
-  type KeptTrace,
-  type KeptTraceList,
-  type Trace,
-  TRACES_LISTED_MAX,
-  type TracesQuery,
-} from '../contract/trace-schemas.ts'
+import type { Flow, Flows, KeptTrace, KeptTraceList, Trace, TracesQuery } from '../contract/trace-schemas.ts'
+import { TRACES_LISTED_MAX } from '../contract/trace-filters.ts'
 import { askNodes, type AskNodesNeeds } from './ask-nodes.ts'
 import type { NodeFlow } from './node-flows.ts'
 import { requestOfLine, REQUESTS_LOGGER } from './request-line.ts'

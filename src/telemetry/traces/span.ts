@@ -3,7 +3,7 @@ import { redactMessage } from '../../base/logging/log-redaction.ts'
 import { SPAN_KINDS } from '../../base/logging/span-kind.ts'
 import { redactSecrets } from '../../base/secrets/redact-secrets.ts'
 import { cutText } from '../../base/text/cut-text.ts'
-import { KEEP_REASONS } from '../contract/trace-schemas.ts'
+import { KEEP_REASONS } from '../contract/trace-filters.ts'
 
 /* What nodes store and exchange about traces. Other releases read it, so only add to it. */
 

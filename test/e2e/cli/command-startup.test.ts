@@ -19,7 +19,33 @@ const SLOW_BUILTINS = /^NativeModule (child_process|http2|readline|worker_thread
 const LIST_MODULES = `process.on('exit', () => require('fs').writeFileSync('loaded.json',
   JSON.stringify({ files: Object.keys(require.cache), builtins: process.moduleLoadList })))`
 
-for (const words of [['nodes'], ['services'], ['call', 'shop/price'], ['logs', '--since', '2026-01-02']]) {
+const COMMANDS = [
+  'nodes',
+  'services',
+  'projects',
+  'history shop',
+  'operations',
+  'jobs',
+  'alerts',
+  'call shop/price',
+  'logs --since 2026-01-02',
+  'trace',
+  'top --once',
+  'metrics worker-1',
+  'audit',
+  'tasks',
+  'exec shop -- true',
+  'env list shop',
+  'secrets list',
+  'restart shop',
+  'undo shop',
+  'rollback shop',
+  'backups',
+]
+/** These include code that they run only on demand, such as for reading a project's file. */
+const LARGE_BUNDLES = ['exec', 'secrets']
+
+for (const words of COMMANDS.map((command) => command.split(' '))) {
   test(`p2p ${words[0]} loads one small bundle before its first request`, async (t) => {
     const cwd = temporaryDirectory(t, 'p2p-startup-')
     const server = createServer((socket) => socket.on('error', () => {}).end()).listen(0, '127.0.0.1')
@@ -58,7 +84,8 @@ for (const words of [['nodes'], ['services'], ['call', 'shop/price'], ['logs', '
       [],
     )
     const loader = files.find((file) => file.endsWith('code-cache.cjs')) as string
-    assert.ok(statSync(join(loader, '..', `command-${words[0]}.cjs`)).size < BUNDLE_BYTES_MAX)
+    const bytesMax = BUNDLE_BYTES_MAX * (LARGE_BUNDLES.includes(words[0] ?? '') ? 2.5 : 1)
+    assert.ok(statSync(join(loader, '..', `command-${words[0]}.cjs`)).size < bytesMax)
   })
 }
 

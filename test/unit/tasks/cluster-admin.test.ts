@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ClusterTaskAdminNeeds } from '../../../src/tasks/admin/cluster-admin.ts'
-import { statesIn } from '../../../src/tasks/contract/task-schemas.ts'
+import { statesIn } from '../../../src/tasks/contract/task-filters.ts'
 import { ClusterTaskAdmin } from '../../../src/tasks/index.ts'
 import { SimulatedClock, SimulatedRandom } from '../../../src/testing/index.ts'
 import { member } from '../api/support/stub-node.ts'

@@ -1,5 +1,6 @@
 import { Link } from '@tanstack/react-router'
-import { copiesText, type DataSafety, riskLines } from '../../../../src/machines/contract/data-safety.ts'
+import { copiesText, type DataSafety } from '../../../../src/machines/contract/data-safety.ts'
+import { riskLines } from '../../../../src/machines/contract/data-risks.ts'
 import { messageOf } from '../../api/http.ts'
 import { useDataSafety } from '../../live/use-data-safety.ts'
 import { CopyButton } from '../copy-button.tsx'

@@ -1,4 +1,4 @@
-import type { TaskStateName } from '../../../../src/tasks/contract/task-list.ts'
+import type { TaskStateName } from '../../../../src/tasks/contract/task-filters.ts'
 import type { ListedTask } from '../../../../src/tasks/contract/task-schemas.ts'
 import { State } from '../state.tsx'
 import type { Tone } from '../tone.ts'

@@ -1,6 +1,6 @@
 import type { Command } from '@commander-js/extra-typings'
 import { usageError } from '../../../base/errors.ts'
-import { BACKUP_DEFAULTS } from '../../../backups/contract/service-backups.ts'
+import { BACKUP_DEFAULTS } from '../../../backups/contract/backup-defaults.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, subcommand, withOutput } from '../../../client/options.ts'
 import { facts, show } from '../../../client/terminal/show.ts'

@@ -13,7 +13,8 @@ import {
 } from '../../../client/session/protect-data.ts'
 import { showRows } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
-import { copiesText, dataNamed, type DataSafety, riskLines } from '../../../machines/contract/data-safety.ts'
+import { copiesText, type DataSafety } from '../../../machines/contract/data-safety.ts'
+import { dataNamed, riskLines } from '../../../machines/contract/data-risks.ts'
 
 export function registerCheck(command: Command, wrap: ActionWrapper): void {
   checkCommand(command).action(wrap(check))

@@ -6,7 +6,8 @@ import { connect, type Session } from '../../../client/session/connect.ts'
 import { show, showRows } from '../../../client/terminal/show.ts'
 import { styler } from '../../../client/terminal/style.ts'
 import { type Column, NAME, TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
-import { KEEP_REASONS, type KeptTrace, TRACES_LISTED_MAX } from '../../../telemetry/contract/trace-schemas.ts'
+import type { KeptTrace } from '../../../telemetry/contract/trace-schemas.ts'
+import { KEEP_REASONS, TRACES_LISTED_MAX } from '../../../telemetry/contract/trace-filters.ts'
 import { durationText, traceText } from '../../output/trace-text.ts'
 
 type TraceFlags = FlagsOf<typeof traceCommand>

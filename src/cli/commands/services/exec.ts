@@ -1,7 +1,7 @@
 import type { Command } from '@commander-js/extra-typings'
 import { usageError } from '../../../base/errors.ts'
 import { parseDuration } from '../../../config/duration.ts'
-import { COMMAND_SECONDS_MAX } from '../../../deploy/contract/service-command.ts'
+import { COMMAND_SECONDS_MAX } from '../../../base/services/bounds.ts'
 import type { CliContext } from '../../../client/context.ts'
 import { type ActionWrapper, type FlagsOf, withConnection } from '../../../client/options.ts'
 import { connect } from '../../../client/session/connect.ts'

@@ -1,5 +1,6 @@
 import { CliError } from '../../../base/errors.ts'
-import { COMMAND_SIGNALS, type CommandEvent, type ServiceCommand } from '../../../deploy/contract/service-command.ts'
+import type { CommandEvent, ServiceCommand } from '../../../deploy/contract/service-command.ts'
+import { COMMAND_SIGNALS } from '../../../base/services/bounds.ts'
 import type { CliContext, Input, Output } from '../../../client/context.ts'
 import type { Session } from '../../../client/session/connect.ts'
 import { type RemoteCommand, sendInput, sendSignal } from './command-input.ts'

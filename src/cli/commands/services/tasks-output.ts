@@ -4,15 +4,13 @@ import type { CliContext } from '../../../client/context.ts'
 import { facts, type OutputFormat, show, showRows, table } from '../../../client/terminal/show.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import { type Column, TEXT_WIDTH_MIN } from '../../../client/terminal/table.ts'
-import type { TaskStateName } from '../../../tasks/contract/task-list.ts'
-import {
-  type ListedTask,
-  type StateChoice,
-  statesIn,
-  type TaskDetails,
-  type TaskPage,
-  type TimelineEntry,
-  type UnknownStore,
+import { type TaskStateName, type StateChoice, statesIn } from '../../../tasks/contract/task-filters.ts'
+import type {
+  ListedTask,
+  TaskDetails,
+  TaskPage,
+  TimelineEntry,
+  UnknownStore,
 } from '../../../tasks/contract/task-schemas.ts'
 
 type Printed<Task extends ListedTask> = Omit<Task, 'state'> & { state: Exclude<TaskStateName, 'dead'> | 'aside' }

@@ -16,16 +16,15 @@ import { TIMEOUT_MS_MAX } from '../../../client/session/call-method.ts'
 import { connect, type Session } from '../../../client/session/connect.ts'
 import { plain } from '../../../client/terminal/style.ts'
 import type { TaskChange } from '../../../tasks/contract/task-admin.ts'
+import type { TaskPage, TaskCriteria } from '../../../tasks/contract/task-schemas.ts'
 import {
   STATE_CHOICES,
   type StateChoice,
   statesIn,
   TASK_CURSOR,
-  TASK_PARAMS,
-  type TaskPage,
-  type TaskCriteria,
+  TASK_ID_PATTERN,
   TASKS_PER_PAGE_MAX,
-} from '../../../tasks/contract/task-schemas.ts'
+} from '../../../tasks/contract/task-filters.ts'
 import { showCounts, showTask, showTasks, unknownText } from './tasks-output.ts'
 
 const LIMIT_DEFAULT = 1_000
@@ -218,7 +217,7 @@ function selectionOf(flags: FilterFlags, defaultState: StateChoice): TaskCriteri
 
 /** @throws {CliError} P2P_CLI_USAGE */
 function paramsOf(task: string): { task: string } {
-  if (TASK_PARAMS.safeParse({ task }).success) return { task }
+  if (TASK_ID_PATTERN.test(task)) return { task }
   throw usageError(`Invalid task ID "${plain(task)}". Use an ID from "p2p tasks", or search with --id`)
 }
 

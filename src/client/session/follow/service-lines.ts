@@ -1,5 +1,5 @@
 import type { ApiOperation } from '../../../api/types.ts'
-import { BUILD_NOTE_PREFIX } from '../../../bundles/contract/build.ts'
+import { BUILD_NOTE_PREFIX } from '../../../bundles/contract/build-notes.ts'
 import type { CliContext } from '../../context.ts'
 import { createLiveText, type LiveText } from '../../terminal/live-text.ts'
 import { progressText } from '../../../deploy/contract/text/rollout-text.ts'

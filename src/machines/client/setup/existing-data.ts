@@ -5,7 +5,8 @@ import type { CliContext } from '../../../client/context.ts'
 import { connect } from '../../../client/session/connect.ts'
 import { offeredProtection, protectData, type Protection } from '../../../client/session/protect-data.ts'
 import { plain } from '../../../client/terminal/style.ts'
-import { type DataSafety, riskLines } from '../../contract/data-safety.ts'
+import type { DataSafety } from '../../contract/data-safety.ts'
+import { riskLines } from '../../contract/data-risks.ts'
 import type { Cluster, SetupClusterState } from './cluster.ts'
 
 const POLL_MS = 1_000

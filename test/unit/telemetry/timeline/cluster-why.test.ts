@@ -68,11 +68,24 @@ test("a project's services get the answers that they get alone, and what they sh
   const clock = new SimulatedClock()
   const membership = new StubMembership('c1')
   const names = ['web', 'mail', 'stock', 'search', 'billing', 'admin']
-  const services = names.map((name) => ({ name, version: '1', description: '', health: 'healthy' as const, methods: [] }))
+  const services = names.map((name) => ({
+    name,
+    version: '1',
+    description: '',
+    health: 'healthy' as const,
+    methods: [],
+  }))
   membership.set({ cluster: 'blue', role: 'coordinator', nodeId: 'c1' }, services)
 
   const { problems } = clusterProblems([
-    { id: 'service/mail', severity: 'error', title: 'mail is down', detail: 'It exited', service: 'mail', cause: 'exit' },
+    {
+      id: 'service/mail',
+      severity: 'error',
+      title: 'mail is down',
+      detail: 'It exited',
+      service: 'mail',
+      cause: 'exit',
+    },
   ])
   const list = t.mock.method(problems, 'list')
   const query = t.mock.fn(async (_filter: TimelineFilter) => ({ events: [] }))

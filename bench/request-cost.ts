@@ -1,18 +1,18 @@
 /*
  * Compares a page of five queries behind our gateway and `uses` with the same app behind Traefik and a direct connection. The database is on
- * the app's machine, or on a second one, where the direct connection uses TLS. Machines are network namespaces. It also reports the CPU time
- * that each process spends on a page under load.
+ * the app's machine, or on a second one, where the direct connection uses TLS. A second baseline has HAProxy on the app's machine before
+ * PostgreSQL, as Patroni's users do. Machines are network namespaces. It also reports the CPU time that each process spends on a page under load.
  *   node --conditions=source bench/request-cost.ts [--rounds 5] [--seconds 3] [--only near|far] [--size 4000]
  */
 import './support/prepare.ts'
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { build } from 'esbuild'
-import { TRAEFIK } from '../scripts/parts.ts'
+import { HAPROXY, TRAEFIK } from '../scripts/parts.ts'
 import { makeNetwork, type TestMachine } from '../test/e2e/support/namespaces.ts'
 import { type Cleanup, eventually, makeHome, p2pRunner, startNode } from '../test/e2e/support/node-process.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
@@ -29,7 +29,7 @@ const { values: flags } = parseArgs({
 })
 const POSTGRES = '/usr/lib/postgresql/15/bin'
 const AS_POSTGRES = ['setpriv', '--reuid=postgres', '--regid=postgres', '--init-groups']
-const PORTS = { ours: 443, traefik: 9443, postgres: 5433 }
+const PORTS = { ours: 443, traefik: 9443, postgres: 5433, haproxy: 5440 }
 const CONNECTIONS = 32
 const WARM_UP_SECONDS = '6'
 const SERVER = `const pool = new (require('pg').Pool)({ connectionString: process.env.DATABASE_URL })
@@ -44,6 +44,7 @@ require('http').createServer(async (request, response) => {
 const ROLES = Object.entries({
   gateway: /gateway\.js/,
   Traefik: /traefik/,
+  HAProxy: /haproxy/,
   shims: /shim\.js/,
   nodes: /p2p\.cjs/,
   app: /server\.js/,
@@ -53,10 +54,16 @@ const ROLES = Object.entries({
 const runOn = async ({ prefix: [program = '', ...args] }: TestMachine, ...command: string[]): Promise<string> =>
   (await execute(program, [...args, ...command], { cwd: '/' })).stdout
 
-function startOn(cleanup: Cleanup, machine: TestMachine, command: string[], env: object = {}): void {
+function startOn(
+  cleanup: Cleanup,
+  machine: TestMachine,
+  command: string[],
+  env: object = {},
+  stop: NodeJS.Signals = 'SIGQUIT',
+): void {
   const [program = '', ...args] = [...machine.prefix, ...command]
   const child = spawn(program, args, { cwd: '/', env: { ...process.env, ...env }, stdio: 'ignore' })
-  cleanup.after(() => child.kill('SIGQUIT'))
+  cleanup.after(() => child.kill(stop))
 }
 
 /** Returns the CPU time in milliseconds of each role among this process's descendants. */
@@ -103,7 +110,8 @@ async function load(machine: TestMachine, url: string, connections: number, seco
 async function compare(machine: TestMachine, path: string): Promise<void> {
   const ours = `https://localhost:${PORTS.ours}${path}`
   const theirs = `https://localhost:${PORTS.traefik}${path}`
-  for (const url of [ours, theirs]) {
+  const proxied = `https://localhost:${PORTS.traefik}/haproxy${path}`
+  for (const url of [ours, theirs, proxied]) {
     await eventually(
       () =>
         runOn(machine, 'curl', '-fsko/dev/null', url).then(
@@ -117,8 +125,10 @@ async function compare(machine: TestMachine, path: string): Promise<void> {
   const round = async () => ({
     single: await load(machine, ours, 1),
     singleBase: await load(machine, theirs, 1),
+    singleProxied: await load(machine, proxied, 1),
     loaded: await load(machine, ours, CONNECTIONS),
     loadedBase: await load(machine, theirs, CONNECTIONS),
+    loadedProxied: await load(machine, proxied, CONNECTIONS),
   })
   type Round = Awaited<ReturnType<typeof round>>
   const rounds: Round[] = []
@@ -131,6 +141,7 @@ async function compare(machine: TestMachine, path: string): Promise<void> {
   console.log(`${path}, load average ${loadavg()[0]?.toFixed(1)}
   median page: ${of(({ single }) => single.medianMs)} ms, baseline ${of(({ singleBase }) => singleBase.medianMs)} ms, ratio ${of(({ single, singleBase }) => single.medianMs / singleBase.medianMs)}
   pages a second: ${of(({ loaded }) => loaded.rate, 0)}, baseline ${of(({ loadedBase }) => loadedBase.rate, 0)}, ratio ${of(({ loaded, loadedBase }) => loaded.rate / loadedBase.rate)}
+  with HAProxy: ${of(({ singleProxied }) => singleProxied.medianMs)} ms, ratio to the baseline ${of(({ singleProxied, singleBase }) => singleProxied.medianMs / singleBase.medianMs)}; ${of(({ loadedProxied }) => loadedProxied.rate, 0)} pages a second, ratio ${of(({ loadedProxied, loadedBase }) => loadedProxied.rate / loadedBase.rate)}
   µs of CPU per page: ${cpu('loaded')}
   for the baseline: ${cpu('loadedBase')}`)
 }
@@ -201,13 +212,24 @@ await withCleanup(async (cleanup) => {
       Boolean,
     )
     const [host, mode] = machine === near ? ['127.0.0.1', 'disable'] : [machine.address, 'no-verify']
-    const env = {
-      PORT: String(3_000 + at),
-      DATABASE_URL: `postgres://postgres@${host}:${PORTS.postgres}/?sslmode=${mode}`,
+    const direct = `${host}:${PORTS.postgres}`
+    const proxy = `127.0.0.1:${PORTS.haproxy + at}`
+    const proxyFile = join(cwd, `${name}.cfg`)
+    const libraries = { LD_LIBRARY_PATH: globSync(join(HAPROXY, 'usr/lib/*-linux-gnu')).join(':') }
+    const timeouts = ['connect', 'client', 'server'].map((side) => `timeout ${side} 30m`)
+    writeFileSync(
+      proxyFile,
+      ['listen db', 'mode tcp', ...timeouts, `bind ${proxy}`, `server db ${direct}`, ''].join('\n'),
+    )
+    startOn(cleanup, near, [join(HAPROXY, 'usr/sbin/haproxy'), '-db', '-f', proxyFile], libraries, 'SIGTERM')
+
+    for (const [path, address] of Object.entries({ [name]: direct, [`haproxy/${name}`]: proxy })) {
+      const port = String(3_000 + Object.keys(traefik.services).length)
+      const env = { PORT: port, DATABASE_URL: `postgres://postgres@${address}/?sslmode=${mode}` }
+      startOn(cleanup, near, [process.execPath, server], env)
+      traefik.routers[port] = { rule: `PathPrefix(\`/${path}\`)`, service: port, tls: {} }
+      traefik.services[port] = { loadBalancer: { servers: [{ url: `http://127.0.0.1:${port}` }] } }
     }
-    startOn(cleanup, near, [process.execPath, server], env)
-    traefik.routers[name] = { rule: `PathPrefix(\`/${name}\`)`, service: name, tls: {} }
-    traefik.services[name] = { loadBalancer: { servers: [{ url: `http://127.0.0.1:${env.PORT}` }] } }
   }
   await run('certs', 'add', '--cert', cert, '--key', key)
   const routes = join(cwd, 'routes.yaml')

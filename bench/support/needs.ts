@@ -49,7 +49,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   rehearsals: [SERVERS, 'bubblewrap'],
   renewal: [],
   repositories: ['gitea for repositories', 'openssl'],
-  'request-cost': [NAMESPACES, SERVERS, 'bubblewrap', 'openssl', 'traefik, wrk'],
+  'request-cost': [NAMESPACES, SERVERS, 'bubblewrap', 'openssl', 'traefik, wrk', 'haproxy'],
   revocation: [],
   'rolling-update': [],
   services: [],

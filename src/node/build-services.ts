@@ -124,6 +124,7 @@ export async function buildServices(
       outside: { program: serviceProcessEntry(), stateDirectory, nodePaths: nodePaths(config) },
     },
   )
+  services.host.onChange(uses.instancesChanged)
   access.rankMethods((service, method) => services.worthOf(service, method))
 
   const deployments = await createDeployments(

@@ -21,7 +21,7 @@ export { packageFolders } from './drivers/package-folders.ts'
 export { escapePlaceholders } from './drivers/placeholders.ts'
 export { holdsService, whyNoService } from './drivers/unusable-folder.ts'
 export type { ListenerOptions, UseAddress, UseListeners } from './drivers/use-addresses.ts'
-export { createTlsAcceptor, type TlsAcceptor, type TlsIdentity } from './processes/accept-tls.ts'
+export { createTlsAcceptor, SSL_REQUEST, type TlsAcceptor, type TlsIdentity } from './processes/accept-tls.ts'
 export { connectionAdvice } from './processes/app-advice.ts'
 export type { EngineProbe } from './containers/engine-firewall.ts'
 export {
@@ -32,7 +32,15 @@ export {
   USERNS_LAUNCHER,
 } from './processes/apparmor.ts'
 export { PortGuard, type PortGuardOptions } from './ports/port-guard.ts'
-export { findNft, hasPortRule, installPortRule } from './ports/port-rule.ts'
+export {
+  canRedirect,
+  findNft,
+  hasPortRule,
+  installPortRule,
+  type PortRequest,
+  requestRedirects,
+  suspendUnsafeRedirects,
+} from './ports/port-rule.ts'
 export { confinementGap } from './processes/confinement.ts'
 export { overlaySupport } from './processes/folder-overlay.ts'
 export { folderSandbox, passesThrough } from './processes/folder-sandbox.ts'

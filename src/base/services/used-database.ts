@@ -17,3 +17,8 @@ export const USUAL_PORTS = { postgres: 5432, mysql: 3306, mariadb: 3306, redis: 
 export function canAcceptTls(port: number): boolean {
   return port === USUAL_PORTS.postgres || port === USUAL_PORTS.redis
 }
+
+/** Whether the server can also accept that TLS itself, on the same port as plain connections. See ADR 125. */
+export function canServeTls(port: number): boolean {
+  return port === USUAL_PORTS.postgres
+}

@@ -23,6 +23,15 @@ export class LocalTargets {
     return all?.filter(({ state, ports = {} }) => state === 'running' && Object.hasOwn(ports, port)) ?? []
   }
 
+  /** Returns the target's only running instance and its port, if that instance is healthy. */
+  only(target: string): { instance: InstanceFacts; port: number } | undefined {
+    const [instance, other] = this.instances(target)
+    if (!instance || other || instance.health !== 'healthy' || instance.isSilent) return undefined
+
+    const port = this.#services().webPortOf(instance.id, parseUse(target).port)
+    return port === undefined ? undefined : { instance, port }
+  }
+
   /** @returns undefined if no instance accepts the connection */
   connect(target: string): Promise<Socket | undefined> {
     return this.#tryEach(target, async ({ id }) => {

@@ -1,9 +1,10 @@
-import { hash } from 'node:crypto'
+import { hash, randomInt } from 'node:crypto'
 import type { Http2Stream } from 'node:http2'
 import { Socket } from 'node:net'
 import { USE_PORTS } from '../../base/services/container-ports.ts'
 import { messageOf, RpcError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logging/log.ts'
+import { NODE_LISTENERS } from '../../base/net/port-table.ts'
 import { PAUSE_WAIT_MS_MAX } from '../../base/services/planned-stop.ts'
 import { type Clock, delay, type Timer } from '../../base/time.ts'
 import { closeGracefully } from '../../platform/os/index.ts'
@@ -57,6 +58,8 @@ export class UseListener {
   readonly holders = new Set<ListenerOptions & { name: string }>()
   readonly #needs: UseListenerNeeds
   #clients: ClientPort | undefined
+  #ownClients: ClientPort | undefined
+  #ownAddress: Promise<string | undefined> | undefined
   #port: Promise<number> | undefined
   #problem: string | undefined
   /** Set from the first failure until the next success. */
@@ -83,11 +86,21 @@ export class UseListener {
     return this.#port
   }
 
+  /**
+   * Also listens in this process, once, for connections that are redirected past the shim. Never rejects.
+   * @returns one of {@link NODE_LISTENERS}, or undefined if it cannot be bound
+   */
+  listenInNode(tls?: TlsIdentity): Promise<string | undefined> {
+    this.#ownAddress ??= this.#bindInNode(tls)
+    return this.#ownAddress
+  }
+
   /** @see ClientPort.close */
   close(isAbrupt = false): void {
     this.#isClosed = true
     this.#check?.cancel()
     this.#clients?.close(isAbrupt)
+    this.#ownClients?.close(isAbrupt)
   }
 
   /** Checks the oldest run first, so that a run which is still starting does not delay the others. */
@@ -128,20 +141,36 @@ export class UseListener {
       (_, i) => USE_PORTS.first + ((offset + i + 1) % (USE_PORTS.last - USE_PORTS.first + 1)),
     )
 
-    const onClient = async (client: UseClient): Promise<void> =>
-      (await this.accepts(client)) ? this.forward(client) : client.refuse()
-    const needs = {
-      shim: this.#needs.shim,
-      refusal: this.#needs.refusal,
-      onClient: (client: UseClient) => void onClient(client),
-      onProblem: (reason: string) => this.#setProblem(reason),
-    }
-    this.#clients = new ClientPort(needs, listenerKey(this.service, this.target, host, tls !== undefined))
+    this.#clients = this.#createPort(this.#needs.shim, listenerKey(this.service, this.target, host, tls !== undefined))
     try {
       return await this.#clients.listen(host, ports, tls)
     } catch (error) {
       throw new RpcError('P2P_SERVICE_START_FAILED', `uses: cannot listen on ${host}: ${messageOf(error)}`)
     }
+  }
+
+  async #bindInNode(tls: TlsIdentity | undefined): Promise<string | undefined> {
+    const address = `${NODE_LISTENERS.prefix}.${randomInt(256)}.${randomInt(256)}`
+    const clients = this.#createPort(undefined, address)
+    this.#ownClients = clients
+
+    const port = await clients.listen(address, [NODE_LISTENERS.port], tls).catch(() => undefined)
+    if (port === NODE_LISTENERS.port && !this.#isClosed) return address
+
+    clients.close()
+    return undefined
+  }
+
+  #createPort(shim: ShimListeners | undefined, key: string): ClientPort {
+    const onClient = async (client: UseClient): Promise<void> =>
+      (await this.accepts(client)) ? this.forward(client) : client.refuse()
+    const needs = {
+      shim,
+      refusal: this.#needs.refusal,
+      onClient: (client: UseClient) => void onClient(client),
+      onProblem: (reason: string) => this.#setProblem(reason),
+    }
+    return new ClientPort(needs, key)
   }
 
   async #carry(client: UseClient, destination: Destination): Promise<void> {

@@ -8,7 +8,7 @@ import { Listeners } from '../../base/async/listeners.ts'
 import type { Logger } from '../../base/logging/log.ts'
 import { isOnline } from '../../base/cluster/member.ts'
 import { pausedOn, updatingOn } from '../../base/services/planned-stop.ts'
-import { canAcceptTls, type UsedDatabase } from '../../base/services/used-database.ts'
+import { canAcceptTls, canServeTls, type UsedDatabase } from '../../base/services/used-database.ts'
 import {
   isMethodsTarget,
   parseUse,
@@ -17,8 +17,16 @@ import {
   type UsePermit,
   type Uses,
 } from '../../base/services/uses.ts'
-import type { ListenerOptions, ShimListeners, TlsIdentity, UseAddress, UseListeners } from '../../runtime/index.ts'
+import {
+  canRedirect,
+  type ListenerOptions,
+  type ShimListeners,
+  type TlsIdentity,
+  type UseAddress,
+  type UseListeners,
+} from '../../runtime/index.ts'
 import { type LocalTargetHost, LocalTargets } from './local-target.ts'
+import { type Redirectable, Redirects } from './redirects.ts'
 import { UseConnections, type UseConnectionsNeeds } from './use-connections.ts'
 import { listenerKey, UseListener, type UseListenerNeeds } from './use-listener.ts'
 import { connectToTarget, type UseRouterNeeds } from './use-router.ts'
@@ -67,6 +75,7 @@ export class UseTunnels implements UseListeners, Component {
   readonly #needs: UseTunnelsNeeds & UseRouterNeeds & UseServerNeeds
   readonly #server: UseServer
   readonly #usualPorts: UsualPorts
+  readonly #redirects: Redirects
   readonly #listeners = new Map<string, UseListener>()
   readonly #changes = new Listeners()
   #unsubscribe: (() => void) | undefined
@@ -82,6 +91,7 @@ export class UseTunnels implements UseListeners, Component {
       permit: (target) => needs.permits().find((permit) => permit.target === target),
     }
     this.#server = new UseServer(this.#needs)
+    this.#redirects = new Redirects(needs.clock)
     this.#usualPorts = new UsualPorts({
       clock: needs.clock,
       shim: needs.shim,
@@ -92,6 +102,7 @@ export class UseTunnels implements UseListeners, Component {
   async start(): Promise<void> {
     this.#needs.remote.start()
     this.#server.start()
+    await this.#redirects.start()
     this.#unsubscribe = this.#needs.membership.onChange(({ member }) => {
       if (!isOnline(member)) this.enforceRoutes()
     })
@@ -104,6 +115,7 @@ export class UseTunnels implements UseListeners, Component {
     this.#usualPorts.stop()
     this.#needs.remote.stop()
     this.#server.stop()
+    await this.#redirects.stop()
   }
 
   async open(service: string, uses: Uses, options: ListenerOptions = {}): ReturnType<UseListeners['open']> {
@@ -121,6 +133,7 @@ export class UseTunnels implements UseListeners, Component {
       for (const { key, listener, holder } of held) {
         if (!listener.holders.delete(holder) || listener.holders.size > 0) continue
         this.#listeners.delete(key)
+        this.#redirects.remove(listener)
         listener.close()
         this.#usualPorts.remove(listener)
         if (listener.problem !== undefined) this.#changes.emit()
@@ -150,7 +163,17 @@ export class UseTunnels implements UseListeners, Component {
   readonly connectToPort: PortConnector = (target, to) =>
     connectToTarget({ ...this.#needs, permit: () => ({ target, from: [], to }) }, target, 'POST')
 
-  readonly enforceRoutes = (): void => this.#needs.revocable.enforce()
+  readonly enforceRoutes = (): void => {
+    this.#needs.revocable.enforce()
+    this.#redirects.refresh()
+  }
+
+  /** Call this when an instance on this node has changed. */
+  readonly instancesChanged = (): void => this.#redirects.refresh()
+
+  async serverIdentity(): Promise<TlsIdentity | undefined> {
+    return (await canRedirect()) ? this.#needs.certificateOf(LOOPBACK).catch(() => undefined) : undefined
+  }
 
   /** Returns the local address at which a running service reaches a target. */
   readonly addressOf = async (service: string, target: string): Promise<string | undefined> => {
@@ -188,7 +211,7 @@ export class UseTunnels implements UseListeners, Component {
   /** @param usual the target to which each usual address of this run leads */
   async #listenForDatabase(
     listener: UseListener,
-    { host, reachedAt = host }: ListenerOptions & { host: string },
+    { host, reachedAt = host, accepts }: ListenerOptions & { host: string },
     database: UsedDatabase,
     usual: Map<string, string>,
   ): Promise<UseAddress> {
@@ -198,6 +221,9 @@ export class UseTunnels implements UseListeners, Component {
     const identity = canAcceptTls(database.port) ? await this.#needs.certificateOf(reachedAt) : undefined
     const tls = acceptsTls ? identity : undefined
     const port = await listener.listen(host, tls)
+
+    // Only the listener can tell containers apart.
+    if (!accepts) await this.#redirect(listener, { host, port }, database, tls)
 
     const warnings: string[] = []
     if (database.acceptsTls && !acceptsTls)
@@ -221,6 +247,29 @@ export class UseTunnels implements UseListeners, Component {
     }
 
     return { host, port, ...(tls && { certificate: tls.cert }), warnings }
+  }
+
+  /** Applies the rules by which {@link connectToTarget} prefers this node. */
+  async #redirect(
+    listener: UseListener,
+    { host, port }: Pick<UseAddress, 'host' | 'port'>,
+    database: UsedDatabase,
+    tls: TlsIdentity | undefined,
+  ): Promise<void> {
+    const { membership, local, shim } = this.#needs
+    const { target } = listener
+    // Redis cannot accept TLS on its plain port, and PostgreSQL has the certificate of only one address.
+    const isServerEnough = !tls || (canServeTls(database.port) && host === LOOPBACK)
+    const ownAddress = shim && (await canRedirect()) ? await listener.listenInNode(tls) : undefined
+
+    const destination = (): ReturnType<Redirectable['destination']> => {
+      const nodes = this.#needs.permit(target)?.to ?? []
+      if (nodes.includes(membership.self().record.nodeId)) return isServerEnough ? local.only(target) : undefined
+
+      // A connection that has to wait is better off in the shim, where it outlives this process.
+      return nodes.some((nodeId) => isOnline(membership.get(nodeId))) ? ownAddress : undefined
+    }
+    await this.#redirects.add(listener, { host, port, certificate: tls?.cert, destination })
   }
 
   #createListener(service: string, target: string): UseListener {

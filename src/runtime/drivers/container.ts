@@ -456,7 +456,7 @@ export class Container {
     const directory = this.#files.pathOf('files')
     await mkdir(directory)
     await chmod(directory, 0o755)
-    await this.#writeFiles(this.#values)
+    await this.#writeFiles(this.#values, await this.#runSpec.uses?.serverFiles())
     const mounts = Object.entries(this.#program.fileMounts ?? {})
     return [
       `${directory}:${FILES_DIRECTORY}:ro,z`,
@@ -464,12 +464,12 @@ export class Container {
     ]
   }
 
-  async #writeFiles(values: Placeholders): Promise<void> {
+  async #writeFiles(values: Placeholders, more: Record<string, string> = {}): Promise<void> {
     if (!this.#files) return
     const texts = Object.entries(this.#program.files ?? {}).map(
       ([name, text]) => [name, expandPlaceholders(text, values, `container.files.${name}`)] as const,
     )
-    await new ExecFiles(this.#files.pathOf('files'), undefined).write(Object.fromEntries(texts), 0o644)
+    await new ExecFiles(this.#files.pathOf('files'), undefined).write({ ...more, ...Object.fromEntries(texts) }, 0o644)
   }
 
   /** Only a named volume receives the image's files and owner, so a new directory is mounted through one. Removing it deletes nothing. */

@@ -160,7 +160,7 @@ export interface RunSpec {
   /** Masks the service's secrets in the output and errors of this run. */
   mask?: SecretMask
   /** Opens the local addresses of the service's `uses`. They are released when the run ends. */
-  uses?: Pick<RunUses, 'open'>
+  uses?: Pick<RunUses, 'open' | 'serverFiles'>
   /** Set if the run outlives the node process. If an earlier node process started it, the driver adopts it. */
   kept?: KeptRun | undefined
   /** Set for a command of a Python service: the folders that it imports from, besides the service's own. */

@@ -128,6 +128,7 @@ export class ProgramEnvironment {
     })
     try {
       await setting.#write(values)
+      if (command === undefined) await created?.write((await runSpec.uses?.serverFiles()) ?? {})
     } catch (error) {
       await setting.remove()
       throw error

@@ -1,8 +1,9 @@
 import { RpcError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/cluster/identity.ts'
 import type { SecretMask } from '../../base/secrets/secret-mask.ts'
-import type { UsedDatabases } from '../../base/services/used-database.ts'
+import { canServeTls, type UsedDatabases, USUAL_PORTS } from '../../base/services/used-database.ts'
 import type { Uses } from '../../base/services/uses.ts'
+import type { TlsIdentity } from '../processes/accept-tls.ts'
 import type { ServiceSpec } from '../service-spec.ts'
 
 export interface UseAddress {
@@ -40,6 +41,8 @@ export interface UseListeners {
    * @throws {RpcError} P2P_SERVICE_START_FAILED if no port can be bound
    */
   open(service: string, uses: Uses, options?: ListenerOptions): Promise<{ addresses: UseAddresses; release(): void }>
+  /** Returns the certificate with which a database's server stands in for the listeners, if apps can be redirected to it. */
+  serverIdentity?(): Promise<TlsIdentity | undefined>
   /** Describes each of the service's uses whose target is currently unreachable. */
   problems(service: string): string[]
   /** Lists the nodes whose services use this service, according to this node's permits. */
@@ -86,6 +89,15 @@ export class RunUses {
     if (isFirst)
       for (const { warnings = [] } of Object.values(addresses)) for (const text of warnings) this.#warn?.(text)
     return addresses
+  }
+
+  /** Returns the files that a server gets beside those of its manifest. With `tls`, PostgreSQL accepts TLS as its apps' listeners do. */
+  async serverFiles(): Promise<Record<string, string>> {
+    const { manifest, isIsolated } = this.#spec
+    const { managedDatabase } = manifest
+    const isWanted = managedDatabase && canServeTls(USUAL_PORTS[managedDatabase.kind]) && !isIsolated
+    const identity = isWanted ? await this.#listeners?.serverIdentity?.() : undefined
+    return identity ? { tls: `${identity.cert}\n${identity.key}` } : {}
   }
 
   release(): void {

@@ -14,7 +14,7 @@ export interface TlsIdentity {
 export type TlsAcceptor = (socket: Socket, first: Buffer) => Socket | undefined
 
 /** PostgreSQL's SSLRequest message. */
-const SSL_REQUEST = Buffer.from('0000000804d2162f', 'hex')
+export const SSL_REQUEST: Buffer = Buffer.from('0000000804d2162f', 'hex')
 /** A TLS handshake record begins with this, as no message of PostgreSQL or Redis does. */
 const HANDSHAKE = 0x16
 

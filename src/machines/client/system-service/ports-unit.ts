@@ -1,6 +1,6 @@
 /* The systemd unit that keeps the nftables table of base/net/port-table.ts installed. */
 import { existsSync, readFileSync, rmSync } from 'node:fs'
-import { PORT_TABLE, PORT_TABLE_COMMANDS } from '../../../base/net/port-table.ts'
+import { PORT_TABLE, PORT_TABLE_COMMANDS, REDIRECT_COMMANDS } from '../../../base/net/port-table.ts'
 import { runTool, tryTool } from '../../../client/run-tool.ts'
 import { SERVICE_NAME } from './systemd-unit.ts'
 import { writeDurably } from './write-durably.ts'
@@ -21,10 +21,11 @@ Before=${SERVICE_NAME}.service
 
 [Service]
 Environment="RULES=${PORT_TABLE_COMMANDS.join('; ')}"
+Environment="REDIRECTS=${REDIRECT_COMMANDS.join('; ')}"
 # If this fails, the node still starts, and reports the ports that are open.
-ExecStartPre=-/bin/sh -c 'nft "$$RULES"'
+ExecStartPre=-/bin/sh -c 'nft "$$RULES" && nft "$$REDIRECTS"'
 # Puts the table back after "nft flush ruleset", and installs it once the machine has nftables.
-ExecStart=/bin/sh -c 'while sleep 3; do nft list chain ${PORT_TABLE} input | grep -q reject || nft "$$RULES"; done 2>/dev/null'
+ExecStart=/bin/sh -c 'while sleep 3; do nft list chain ${PORT_TABLE} input | grep -q reject || { nft "$$RULES" && nft "$$REDIRECTS"; }; done 2>/dev/null'
 ExecStop=-/bin/sh -c 'nft delete table ${PORT_TABLE}'
 Restart=always
 CapabilityBoundingSet=CAP_NET_ADMIN

@@ -5,6 +5,8 @@
 PATH=/usr/lib/postgresql/$(cat "$PGDATA/PG_VERSION")/bin:$PATH
 PGPORT=$(sed -n 4p "$PGDATA/postmaster.pid") PGHOST=$(sed -n 5p "$PGDATA/postmaster.pid")
 [ -S "$PGHOST/.s.PGSQL.$PGPORT" ] || PGHOST=127.0.0.1
+# TLS would only cost time on loopback.
+export PGSSLMODE="${PGSSLMODE:-allow}"
 own_database=${POSTGRES_DB:-$POSTGRES_USER}
 sql() { psql -XqAtw -v ON_ERROR_STOP=1 -d postgres "$@"; }
 

@@ -2,7 +2,7 @@
 admin=${POSTGRES_USER:-postgres} installed=/usr/lib/postgresql/$major
 export PATH="$installed/bin:$PATH" PGHOST=127.0.0.1 PGPORT="$port" PGCONNECT_TIMEOUT=10
 sql() { psql -XqAtw -v ON_ERROR_STOP=1 -v database="$database" -v extensions="${extensions:?}" "$@"; }
-as_user() ( export PGUSER="$1" PGPASSWORD="$2" PGDATABASE="$database"; shift 2; "$@" )
+as_user() ( export PGUSER="$1" PGPASSWORD="$2" PGDATABASE="$database" PGSSLMODE=allow; shift 2; "$@" )
 as_admin() { as_user "$admin" "$(cat "$files/admin")" "$@"; }
 as_app() { as_user "$(cat "$files/user")" "$(cat "$files/password")" "$@"; }
 is_full() { case $1 in *'too many clients'* | *'slots are reserved'*) ;; *) return 1 ;; esac; }
@@ -26,11 +26,29 @@ verify() { found=$(as_admin sql -d postgres -c 'SHOW server_version') && require
 . ./replica.sh
 . ./defaults.sh
 
+# Prints the path of the certificate and key with which the server accepts the TLS of redirected apps. Takes the server's arguments.
+# It prints nothing if the user has configured TLS, or if the server could not start with it. Apps then use the relay. See ADR 125.
+tls_file() (
+  case " $*" in *' ssl'* | *' --ssl'*) exit 0 ;; esac
+  [ -f "$files/tls" ] && ! grep -qsi '^[[:space:]]*ssl' "$PGDATA/postgresql.conf" "$PGDATA/postgresql.auto.conf" || exit 0
+  grep -qs SSL_CTX_new "$(command -v postgres)" || exit 0
+
+  # The server insists on a key that only its own user can read.
+  file=$files/tls
+  if [ "$form" = container ]; then
+    file=/dev/shm/p2p-tls
+    umask 077 && rm -f "$file" && cat "$files/tls" >"$file" && { [ "$(id -u)" != 0 ] || chown postgres "$file"; } || exit 0
+  fi
+  echo "$file"
+)
+
 # run_server PROGRAM ARGUMENTS
 run_server() {
   program=$1; shift
   libraries=$(preloaded_libraries "$@")
   [ -z "$libraries" ] || set -- "$@" -c "shared_preload_libraries=$libraries"
+  identity=$(tls_file "$@")
+  [ -z "$identity" ] || set -- "$@" -c ssl=on -c "ssl_cert_file=$identity" -c "ssl_key_file=$identity"
   unset PGHOST
   [ -z "$P2P_PRIMARY_PORT" ] || start_copy "$program" "$@"
   # shellcheck disable=SC2086 # an entry point and its command
@@ -78,7 +96,7 @@ lacks_login() {
     [ "$(echo "SELECT count(*) FROM pg_roles WHERE rolname = :'user'" | as_admin sql -d postgres -v user="$(cat "$files/user")" 2>/dev/null)" = 0 ]
 }
 check() {
-  pg_isready -q -U "$admin" -d postgres || not_ready 'The server does not accept connections'
+  PGSSLMODE=allow pg_isready -q -U "$admin" -d postgres || not_ready 'The server does not accept connections'
   if [ -z "$P2P_PRIMARY_PORT" ]; then end_replication; else
     ! is_standby || return 0
     # No standby can connect before this check has passed, and it repeats whatever a failover loses.

@@ -41,6 +41,25 @@ export interface ReadLine {
   isWhole: boolean
 }
 
+/** Reads a file from its end, in chunks. Yields the lines of each chunk in the file's order. */
+export async function* readChunksBackwards(files: Files, path: string): AsyncGenerator<string[]> {
+  const file = await files.open(path, 'r')
+  try {
+    let rest = Buffer.alloc(0)
+    for (let end = await file.size(); end > 0; end -= CHUNK_BYTES) {
+      const start = Math.max(0, end - CHUNK_BYTES)
+      const bytes = Buffer.concat([await file.read(start, end - start), rest])
+
+      // The first line may begin in the previous chunk.
+      const firstEnd = start === 0 ? 0 : bytes.indexOf(10)
+      rest = firstEnd < 0 ? bytes : bytes.subarray(0, firstEnd)
+      if (firstEnd >= 0) yield bytes.toString('utf8', start === 0 ? 0 : firstEnd + 1).split('\n')
+    }
+  } finally {
+    await file.close()
+  }
+}
+
 /** Reads a file line by line, in chunks, to avoid blocking the event loop. */
 export async function* readLines(files: Files, path: string): AsyncGenerator<ReadLine> {
   const file = await files.open(path, 'r')

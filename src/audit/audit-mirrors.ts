@@ -4,7 +4,6 @@ import { utf8 } from '../base/binary/bytes.ts'
 import { RpcError } from '../base/errors.ts'
 import type { Files } from '../base/files.ts'
 import { isNodeId, type NodeId } from '../base/cluster/identity.ts'
-import { tryParseJson } from '../base/json/parse-json.ts'
 import { SerialQueue } from '../base/async/serial-queue.ts'
 import { auditFile, type AuditDirectory, listAuditFiles } from './audit-files.ts'
 import { findRecords } from './audit-query.ts'
@@ -59,7 +58,7 @@ export class StoredAuditMirrors implements AuditMirrors {
 
   async query(name: string, query: AuditQuery): Promise<AuditRecord[]> {
     const names = await this.names()
-    if (names.includes(name)) return findRecords(this.#placeOf(name), query, decode)
+    if (names.includes(name)) return findRecords(this.#placeOf(name), query)
     throw new RpcError(
       'P2P_HTTP_NOT_FOUND',
       `This node has no copy of that audit log. Copies: ${names.join(', ') || 'none'}`,
@@ -77,7 +76,7 @@ export class StoredAuditMirrors implements AuditMirrors {
     })
     if (numbers.length === 0) return { number: 1, last: undefined }
     const number = Math.max(...numbers)
-    const [last] = await findRecords(this.#placeOf(nameOf(nodeId, number)), { limit: 1 }, decode)
+    const [last] = await findRecords(this.#placeOf(nameOf(nodeId, number)), { limit: 1 })
     return { number, last }
   }
 
@@ -111,9 +110,4 @@ export class StoredAuditMirrors implements AuditMirrors {
 
 function nameOf(nodeId: NodeId, number: number): string {
   return number === 1 ? nodeId : `${nodeId}~${number}`
-}
-
-function decode(text: string): AuditRecord | undefined {
-  const record = tryParseJson(text) as AuditRecord | null | undefined
-  return record && Number.isSafeInteger(record.seq) ? record : undefined
 }

@@ -1,39 +1,42 @@
+import { tryParseJson } from '../base/json/parse-json.ts'
 import type { AuditQuery, AuditRecord } from '../base/logging/audit.ts'
-import { type AuditDirectory, listAuditFiles, readLines } from './audit-files.ts'
+import { type AuditDirectory, listAuditFiles, readChunksBackwards, readLines } from './audit-files.ts'
 
-/** Parses a line. Returns undefined if the line is malformed. */
-type Decode = (text: string) => AuditRecord | undefined
+type StoredRecord = AuditRecord & { mac?: string }
 
-/** Finds records, newest first. Does not verify their integrity. */
-export async function findRecords(place: AuditDirectory, query: AuditQuery, decode: Decode): Promise<AuditRecord[]> {
+/** Finds records, newest first, and reads no further back than the last of them. Does not verify their integrity. */
+export async function findRecords(place: AuditDirectory, query: AuditQuery): Promise<AuditRecord[]> {
   const matches = matcher(query)
+  const isTooNew = (record: AuditRecord | undefined): boolean => (record?.seq ?? 0) >= (query.before ?? Infinity)
   const found: AuditRecord[] = []
-  const all = await listAuditFiles(place)
-  for (const { path } of all.reverse()) {
-    if (query.before !== undefined && (await firstSeq(place, path, decode)) >= query.before) continue
-    const local: AuditRecord[] = []
-    for await (const record of recordsOf(place, path, decode)) {
-      if (!matches(record)) continue
-      local.push(record)
-      if (local.length > query.limit) local.shift()
+
+  for (const { path } of (await listAuditFiles(place)).reverse()) {
+    if (query.before !== undefined && isTooNew(await firstRecord(place, path))) continue
+
+    for await (const lines of readChunksBackwards(place.files, path)) {
+      if (isTooNew(parseRecord(lines[0] ?? ''))) continue
+
+      for (const text of lines.reverse()) {
+        const record = parseRecord(text)
+        if (!record || !matches(record)) continue
+
+        delete record.mac
+        if (found.push(record) >= query.limit) return found
+      }
     }
-    found.push(...local.reverse())
-    if (found.length >= query.limit) break
   }
-  return found.slice(0, query.limit)
+  return found
 }
 
-/** Returns the sequence number of a file's first readable record, or 0 if there is none. */
-async function firstSeq(place: AuditDirectory, path: string, decode: Decode): Promise<number> {
-  for await (const { seq } of recordsOf(place, path, decode)) return seq
-  return 0
+async function firstRecord({ files }: AuditDirectory, path: string): Promise<AuditRecord | undefined> {
+  for await (const { text } of readLines(files, path)) return parseRecord(text)
+  return undefined
 }
 
-async function* recordsOf({ files }: AuditDirectory, path: string, decode: Decode): AsyncGenerator<AuditRecord> {
-  for await (const { text } of readLines(files, path)) {
-    const record = decode(text)
-    if (record) yield record
-  }
+/** Returns undefined if the line is malformed. */
+function parseRecord(text: string): StoredRecord | undefined {
+  const record = tryParseJson(text) as StoredRecord | null | undefined
+  return record && Number.isSafeInteger(record.seq) && typeof record.act === 'string' ? record : undefined
 }
 
 function matcher({ sinceMs, untilMs, who, act, before }: AuditQuery): (record: AuditRecord) => boolean {
@@ -41,9 +44,8 @@ function matcher({ sinceMs, untilMs, who, act, before }: AuditQuery): (record: A
   const actionPart = act?.toLowerCase()
   return (record) => {
     if (before !== undefined && record.seq >= before) return false
-    const timeMs = Date.parse(record.time)
-    if (sinceMs !== undefined && timeMs < sinceMs) return false
-    if (untilMs !== undefined && timeMs > untilMs) return false
+    if (sinceMs !== undefined && Date.parse(record.time) < sinceMs) return false
+    if (untilMs !== undefined && Date.parse(record.time) > untilMs) return false
     if (whoPart !== undefined && !record.who.toLowerCase().includes(whoPart)) return false
     return actionPart === undefined || record.act.toLowerCase().includes(actionPart)
   }

@@ -16,7 +16,6 @@ import { SerialQueue } from '../base/async/serial-queue.ts'
 import type { Logger } from '../base/logging/log.ts'
 import { type Clock, MINUTE_MS, type Timer } from '../base/time.ts'
 import { StoredAuditMirrors } from './audit-mirrors.ts'
-import { decodeLine } from './audit-line.ts'
 import { findRecords } from './audit-query.ts'
 import { verifyRecords } from './audit-verification.ts'
 import { AuditWriter, type AuditWriterNeeds, type NewRecord } from './audit-writer.ts'
@@ -121,8 +120,7 @@ export class ChainedAuditTrail implements AuditTrail, AuditReader, AuditFeed, Co
   }
 
   query(query: AuditQuery): Promise<AuditRecord[]> {
-    const { place } = this.#writer
-    return findRecords(place, query, (text) => decodeLine(text, '', place.key)?.record)
+    return findRecords(this.#writer.place, query)
   }
 
   async verify(signal?: AbortSignal): Promise<AuditVerdict> {

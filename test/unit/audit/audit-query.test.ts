@@ -17,7 +17,6 @@ function recordOf(seq: number, characters: number): AuditRecord {
 
 async function placeWith(texts: readonly string[]) {
   const files = new SimulatedDisk(new SimulatedRandom(1))
-  await files.makeDirectory(DIRECTORY)
   for (const [index, text] of texts.entries()) {
     const file = await files.open(auditFile(DIRECTORY, index + 1).path, 'rw')
     await file.write(0, utf8(text))

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import type { Files } from '../base/files.ts'
+import type { AuditKey } from './audit-line.ts'
 
 const NAME = /^audit-(\d{6})\.log$/
 const CHUNK_BYTES = 64 * 1_024
@@ -12,7 +13,7 @@ export interface AuditDirectory {
 
 /** The location of an audit log and the HMAC key used to chain its lines. */
 export interface AuditLocation extends AuditDirectory {
-  key: Uint8Array
+  key: AuditKey
 }
 
 /** One audit log file. */

@@ -1,4 +1,4 @@
-import { createHmac, timingSafeEqual } from 'node:crypto'
+import { createHmac, type KeyObject, timingSafeEqual } from 'node:crypto'
 import type { AuditRecord } from '../base/logging/audit.ts'
 
 /** Maximum line length accepted when reading. Written lines are much shorter, because their strings are truncated. */
@@ -8,6 +8,9 @@ const TEXT_LENGTH_MAX = 512
 export const FIRST_MAC = ''
 
 const LINE = /^(\{[^]*),"mac":"([A-Za-z0-9_-]{43})"\}$/
+
+/** A `KeyObject` makes each MAC a quarter cheaper. */
+export type AuditKey = KeyObject | Uint8Array
 
 /** One audit log line and its MAC. The next line is chained to this MAC. */
 export interface AuditLine {
@@ -20,7 +23,7 @@ export interface AuditLine {
  * Encodes a record as a JSON line that ends with a MAC. The MAC is an HMAC-SHA256 over the previous line's MAC and this record. Without the
  * key, nobody can modify, remove, insert or reorder lines without being detected.
  */
-export function encodeLine(record: AuditRecord, previousMac: string, key: Uint8Array): AuditLine {
+export function encodeLine(record: AuditRecord, previousMac: string, key: AuditKey): AuditLine {
   const whole = JSON.stringify(record)
   const json = whole.length <= TEXT_LENGTH_MAX ? whole : JSON.stringify(record, cut)
   const mac = macOf(json, previousMac, key)
@@ -31,7 +34,7 @@ export function encodeLine(record: AuditRecord, previousMac: string, key: Uint8A
 export function decodeLine(
   text: string,
   previousMac: string,
-  key: Uint8Array,
+  key: AuditKey,
 ): { record: AuditRecord; mac: string; isChained: boolean } | undefined {
   const match = LINE.exec(text)
   if (!match) return undefined
@@ -47,7 +50,7 @@ export function decodeLine(
   }
 }
 
-function macOf(json: string, previousMac: string, key: Uint8Array): string {
+function macOf(json: string, previousMac: string, key: AuditKey): string {
   return createHmac('sha256', key).update(`${previousMac}\n${json}`).digest('base64url')
 }
 

@@ -1,3 +1,4 @@
+import { createSecretKey } from 'node:crypto'
 import type { AuditRecord } from '../base/logging/audit.ts'
 import { SerialQueue } from '../base/async/serial-queue.ts'
 import { fromBase64Url, toBase64Url } from '../base/binary/bytes.ts'
@@ -8,7 +9,7 @@ import type { Logger } from '../base/logging/log.ts'
 import type { Random } from '../base/random.ts'
 import type { Clock, Timer } from '../base/time.ts'
 import { type AuditFile, auditFile, type AuditLocation, listAuditFiles, readLines } from './audit-files.ts'
-import { decodeLine, encodeLine, FIRST_MAC } from './audit-line.ts'
+import { type AuditKey, decodeLine, encodeLine, FIRST_MAC } from './audit-line.ts'
 
 export interface AuditWriterNeeds {
   files: Files
@@ -58,7 +59,7 @@ interface OpenAuditFile {
 export class AuditWriter {
   readonly #needs: AuditWriterNeeds
   readonly #options: AuditWriterOptions
-  #key: Uint8Array = new Uint8Array()
+  #key: AuditKey = new Uint8Array()
   #head: Head = { seq: 0, mac: FIRST_MAC }
   /** The last record that this process has synced. */
   #syncedHead: Head | undefined
@@ -101,7 +102,7 @@ export class AuditWriter {
   async open(): Promise<string[]> {
     const { files, store } = this.#needs
     await files.makeDirectory(this.#options.directory)
-    this.#key = await this.#loadKey()
+    this.#key = createSecretKey(await this.#loadKey())
     const known = await getJson<Head>(store, HEAD_ENTRY)
     const { head, problem } = await this.#findEnd(known?.seq ?? 0)
     this.#ended = undefined

@@ -35,6 +35,8 @@ export interface ChildRuntimeNeeds {
   random: Random
   /** Loads the service's code. */
   load(request: LoadRequest, log: Logger): Promise<ServiceSource>
+  /** Set if the code runs in yet another process, whose results arrive here as JSON. */
+  returnsJson?: true
   /** Opens the channel to the node. */
   connect(handlers: { onCall(payload: Uint8Array): void; onControl(message: unknown): void }): ChildChannel
   /** Opens the link that carries HTTP connections from the node to the service. */
@@ -137,9 +139,12 @@ export class ChildRuntime {
   }
 
   async #load(request: LoadRequest): Promise<void> {
-    const { clock, random } = this.#needs
+    const { clock, random, returnsJson } = this.#needs
     this.#request = request
-    this.#dispatch = new MethodDispatcher({ clock, random, log: this.#log, isAccessChecked: true }, request.nodeId)
+    this.#dispatch = new MethodDispatcher(
+      { clock, random, log: this.#log, isAccessChecked: true, returnsJson },
+      request.nodeId,
+    )
     try {
       const limit = { limitMs: request.startTimeoutMs, what: 'loading', setting: 'startTimeoutMs' }
       this.#source = await withinLimit(clock, limit, () => this.#needs.load(request, this.#log))

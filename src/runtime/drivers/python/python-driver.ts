@@ -197,6 +197,7 @@ export async function linkPython(
     clock,
     random,
     load: (...loading) => service.load(...loading),
+    returnsJson: true,
     connect: (own) => (toNode = new ChildChannel({ label, pipe: memoryPipe(() => toRuntime, gone), ...own })),
     openWebLink: () => web,
     usage: () => service.usage,

@@ -58,6 +58,8 @@ export interface MethodDispatcherNeeds {
   scopes?: KnownScopes | undefined
   /** Set in a service's process. Its node has already checked the caller, and only the node knows the service's project. */
   isAccessChecked?: true
+  /** Set if the methods return what was just parsed from JSON, which needs no check before it is sent on. */
+  returnsJson?: true | undefined
 }
 
 /** The call that a task makes. `name` may be a former name of its method. */
@@ -487,7 +489,7 @@ export class MethodDispatcher {
   }
 
   #sendable({ method, traceId }: Invocation, rules: ValueRules, value: unknown): unknown {
-    if (method.isBuiltin || (rules === ITEM && value instanceof Uint8Array)) return value
+    if (method.isBuiltin || this.#needs.returnsJson || (rules === ITEM && value instanceof Uint8Array)) return value
 
     // The mistake is the method's, so its own log must show it too.
     const errorOf = (problem: string): RpcError => {

@@ -39,6 +39,7 @@ import { limitReceipt } from './listen/receipt-deadline.ts'
 import { SocketTable } from './listen/socket-table.ts'
 import { DEFAULT_TRANSPORT_LIMITS, type TransportLimits } from './transport-limits.ts'
 import { TrustedIssuers } from './trusted-issuers.ts'
+import { TurnShare } from './turn-share.ts'
 import { createTunnelledHttp } from './listen/tunnelled-http.ts'
 
 export interface TransportNeeds {
@@ -113,6 +114,7 @@ export class Transport implements Component {
   readonly #sessions = new Map<ServerHttp2Session, Http2Connection>()
   readonly #surplusSessions = new WeakSet<ServerHttp2Session>()
   readonly #http1Connections = new Map<Duplex, Connection>()
+  readonly #http1Turn = new TurnShare(0)
   readonly #factsOfCarried = new WeakMap<TLSSocket, ConnectionFacts>()
   readonly #factsOfStream = new WeakMap<ServerHttp2Stream, ConnectionFacts>()
 
@@ -327,21 +329,31 @@ export class Transport implements Component {
   }
 
   #onHttp1Request(request: IncomingMessage, response: ServerResponse): void {
-    limitReceipt(request, response, this.#limits.requestTimeoutMs)
     const connection = this.#http1Connections.get(request.socket)
     if (!connection || connection.facts.via) {
       request.destroy()
       return
     }
     if (this.#sockets.isSurplus(request.socket)) {
+      limitReceipt(request, response, this.#limits.requestTimeoutMs)
       response.setHeader('connection', 'close')
       respondHttp1(response, SURPLUS)
       return
     }
     const { method = '', url = '' } = request
     const handler = this.#routes.get(routeKey(method, url))
-    if (handler) void serveHttp1Route(this.#routeContext(handler, method, url, connection.facts), request, response)
-    else this.#fallback(request, response)
+    if (!handler) {
+      limitReceipt(request, response, this.#limits.requestTimeoutMs)
+      this.#fallback(request, response)
+      return
+    }
+
+    // The requests of one turn start together, so that they share their writes to a service. Most bodies are complete by then.
+    this.#http1Turn.whenRenewed(() => {
+      if (request.destroyed) return
+      limitReceipt(request, response, this.#limits.requestTimeoutMs)
+      void serveHttp1Route(this.#routeContext(handler, method, url, connection.facts), request, response)
+    })
   }
 
   #routeContext(handler: RouteHandler, method: string, url: string, connection: ConnectionFacts): RouteContext {

@@ -8,6 +8,8 @@ export const PROGRESS_BYTES_MIN = 16 * 1024
  * aborts a body that is arriving steadily. Like the other HTTP/1.1 timeouts, it runs on the real clock.
  */
 export function limitReceipt(request: IncomingMessage, response: ServerResponse, timeoutMs: number): void {
+  if (request.complete) return
+
   const { headers, socket } = request
   if (headers['content-length'] === undefined && headers['transfer-encoding'] === undefined) return
   let checkedBytes = socket.bytesRead

@@ -10,15 +10,17 @@ import { createTestAuthority } from '../test/unit/transport/certificates.ts'
 import { familyOf, residentOf, statOf } from '../src/runtime/processes/linux-processes.ts'
 import type { Round } from './services/driver/measure.ts'
 import { MESSAGE } from './services/message.ts'
+import type { NatsSetup } from './services/nats-side.ts'
 import type { CrashFacts, NodeFacts, NodeSetup } from './services/node-side.ts'
 import { type Side, startSide } from './services/side.ts'
 
 /*
  * Measures calls between services, with about 200 bytes of JSON each way and schema validation: within a node, from a node to its service
- * process, between two nodes, and between service processes on two nodes. The baselines are Moleculer (TCP transporter, no TLS) and grpc-js.
+ * process, between two nodes, and between service processes on two nodes. The baselines are Moleculer (TCP transporter, no TLS), grpc-js
+ * and NATS (two clients and two servers).
  * Also measures byte streams against a bare TLS socket, and recovery of a killed service. Traffic between nodes uses mutual TLS 1.3, and each
  * side is a separate process.
- *   node --conditions=source bench/services.ts [--rounds 5] [--seconds 1] [--only TEXT]
+ *   node --conditions=source bench/services.ts [--rounds 5] [--seconds 1] [--only REGEXP]
  * With --cpu-prof, each process writes a profile on exit.
  */
 
@@ -30,8 +32,10 @@ export interface ServicesBenchOptions {
   secondsPerRound: number
   /** Number of items per stream. */
   streamItems: number
-  /** Runs only the scenarios whose name contains this string. */
+  /** Runs only the scenarios whose name matches this regular expression. */
   only?: string
+  /** Leaves out NATS, which must be installed separately. */
+  isWithoutNats?: boolean
 }
 
 export interface CallRow {
@@ -77,6 +81,13 @@ const SCENARIOS: readonly Scenario[] = [
   { name: '(e) Moleculer, TCP without TLS', inFlight: ALL, side: 'moleculer', way: '' },
   { name: '(f) grpc-js, unary', inFlight: ALL, side: 'grpc', way: 'unary' },
   { name: '(f) grpc-js, one stream both ways', inFlight: ALL, side: 'grpc', way: 'both' },
+  { name: '(g) NATS, two servers', inFlight: ALL, side: 'nats', way: '' },
+]
+
+const COMPARISONS = [
+  { way: '(c)', peer: '(e)', name: 'Moleculer' },
+  { way: '(d)', peer: '(e)', name: 'Moleculer' },
+  { way: '(c)', peer: '(g)', name: 'NATS' },
 ]
 
 const STREAMS = [
@@ -87,14 +98,15 @@ const STREAMS = [
 
 /** Interleaves the scenarios for `rounds` rounds, so that background load affects them equally. */
 export function benchServices(options: ServicesBenchOptions): Promise<ServicesBenchResult> {
-  const { rounds, secondsPerRound, streamItems, only = '' } = options
-  return withSides(async (sides) => {
-    const chosen = SCENARIOS.filter(({ name }) => name.includes(only))
+  const { rounds, secondsPerRound, streamItems, only = '', isWithoutNats = false } = options
+  const wanted = new RegExp(only)
+  return withSides(isWithoutNats, async (sides) => {
+    const chosen = SCENARIOS.filter(({ name, side }) => side in sides && wanted.test(name))
     const rows = chosen.flatMap((way) => way.inFlight.map((inFlight) => ({ way, row: emptyRow(way.name, inFlight) })))
     const streams = STREAMS.map((stream) => ({
       ...stream,
       row: { name: stream.name, megabytesPerSecond: [], cpuMs: [] } as StreamRow,
-    })).filter(({ name }) => `stream, ${name}`.includes(only))
+    })).filter(({ name }) => wanted.test(`stream, ${name}`))
     const crashes: CrashFacts[] = []
     for (const { way, row } of rows) await measure(sides, way, row, secondsPerRound / 2)
     for (const { row } of rows) Object.assign(row, emptyRow(row.name, row.inFlight))
@@ -120,9 +132,11 @@ interface Sides {
   moleculerCallee: Side<object>
   grpc: Side<object>
   grpcServer: Side<{ port: number }>
+  nats?: Side<object>
+  natsCallee?: Side<object>
 }
 
-async function withSides<T>(work: (sides: Sides) => Promise<T>): Promise<T> {
+async function withSides<T>(isWithoutNats: boolean, work: (sides: Sides) => Promise<T>): Promise<T> {
   const root = mkdtempSync(join(tmpdir(), 'p2p-bench-services-'))
   const started: Side<object>[] = []
   const start = async <Facts extends object>(file: string, setup: object): Promise<Side<Facts>> => {
@@ -159,7 +173,24 @@ async function withSides<T>(work: (sides: Sides) => Promise<T>): Promise<T> {
     ])
     const grpcServer = await start<{ port: number }>('grpc-side.ts', { material: serving, port: undefined })
     const grpc = await start('grpc-side.ts', { material: calling, port: grpcServer.facts.port })
-    return await work({ a, b, moleculer, moleculerCallee, grpc, grpcServer })
+    const sides: Sides = { a, b, moleculer, moleculerCallee, grpc, grpcServer }
+    if (isWithoutNats) return await work(sides)
+
+    const nats = async (nodeId: string, clusterPort: number, calleePort?: number) => {
+      const material = await authority.issue({ nodeId, cluster: 'bench' })
+      const setup: NatsSetup = {
+        material,
+        directory: join(root, nodeId),
+        port: await freePort(),
+        clusterPort,
+        calleePort,
+      }
+      return start('nats-side.ts', setup)
+    }
+    const calleePort = await freePort()
+    sides.natsCallee = await nats('nats-callee', calleePort)
+    sides.nats = await nats('nats-caller', await freePort(), calleePort)
+    return await work(sides)
   } finally {
     for (const side of started.reverse()) await side.stop()
     rmSync(root, { recursive: true, force: true, maxRetries: 5 })
@@ -168,7 +199,7 @@ async function withSides<T>(work: (sides: Sides) => Promise<T>): Promise<T> {
 
 async function measure(sides: Sides, { side, way }: Scenario, row: CallRow, seconds: number): Promise<void> {
   const before = await cpuMs(sides)
-  const round = await sides[side].ask<Round>('measure', { way, inFlight: row.inFlight, seconds })
+  const round = await (sides[side] as Side<object>).ask<Round>('measure', { way, inFlight: row.inFlight, seconds })
   const after = await cpuMs(sides)
   const sorted = round.latencies.sort((x, y) => x - y)
   row.rates.push(round.count / round.seconds)
@@ -236,11 +267,11 @@ function print({ calls, streams, crashes, resident }: ServicesBenchResult): void
   }
   const ratesOf = (begin: string, inFlight: number): number[] | undefined =>
     calls.find((row) => row.name.startsWith(begin) && row.inFlight === inFlight)?.rates
-  for (const inFlight of ALL) {
-    const moleculer = ratesOf('(e)', inFlight)
-    for (const way of ['(c)', '(d)']) {
-      const ratios = moleculer && ratesOf(way, inFlight)?.map((rate, round) => rate / (moleculer[round] as number))
-      if (ratios) console.log(`${way} / Moleculer at ${inFlight} in flight, per round: ${spread(ratios, 2)}`)
+  for (const { way, peer, name } of COMPARISONS) {
+    for (const inFlight of ALL) {
+      const baseline = ratesOf(peer, inFlight)
+      const ratios = baseline && ratesOf(way, inFlight)?.map((rate, round) => rate / (baseline[round] as number))
+      if (ratios) console.log(`${way} / ${name} at ${inFlight} in flight, per round: ${spread(ratios, 2)}`)
     }
   }
   const direct = ratesOf('direct', 1)

@@ -160,6 +160,9 @@ export const HAPROXY = join(PARTS_DIRECTORY, 'haproxy')
 export const DNS_SERVERS = join(PARTS_DIRECTORY, 'knot')
 
 /** The baseline of the gateway's benchmark. */
+export const NATS_SERVER = join(PARTS_DIRECTORY, 'nats-server/usr/sbin/nats-server')
+export const NATS_CLIENT = join(PARTS_DIRECTORY, 'node_modules/@nats-io/transport-node')
+
 export const CADDY = join(PARTS_DIRECTORY, 'caddy/usr/bin/caddy')
 
 /** The reference implementation of an image registry. */
@@ -386,6 +389,16 @@ export const PARTS: readonly Part[] = [
     usedBy: 'the benchmark of database copies',
     isThere: () => hasCommand('patroni'),
     debianPackages: ['patroni', 'python3-etcd'],
+  },
+  {
+    name: 'nats',
+    tier: 'listed',
+    usedBy: 'the benchmark of calls',
+    isThere: () => existsSync(NATS_SERVER) && existsSync(NATS_CLIENT),
+    debianPackages: [],
+    // Installing it would start a server.
+    unpackedPackages: ['nats-server'],
+    npmPackage: '@nats-io/transport-node@3.5.0',
   },
   {
     name: 'caddy',

@@ -52,7 +52,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   'request-cost': [NAMESPACES, SERVERS, 'bubblewrap', 'openssl', 'traefik, wrk', 'haproxy'],
   revocation: [],
   'rolling-update': [],
-  services: [],
+  services: ['nats'],
   setup: [NAMESPACES, ETCD, 'systemd-nspawn', 'sshd, sudo', 'bubblewrap', 'restic 0.14'],
   'slow-link': [NAMESPACES, 'delay line'],
   tables: [],

@@ -1,5 +1,7 @@
 import { defineService, method, z } from 'p2p-core/service'
 
+export const PARAMS = z.object({ host: z.string(), tags: z.array(z.string()), text: z.string(), count: z.number() })
+
 /** Echoes its parameters after validating them with a schema, as a real service would. */
 export default defineService({
   name: 'echo',
@@ -9,7 +11,7 @@ export default defineService({
     say: method({
       description: 'Echoes its parameters',
       public: true,
-      params: z.object({ host: z.string(), tags: z.array(z.string()), text: z.string(), count: z.number() }),
+      params: PARAMS,
       handler: (params) => params,
     }),
     pour: method({

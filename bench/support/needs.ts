@@ -61,5 +61,6 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   uses: [SERVERS],
   'volume-deploys': ['bubblewrap'],
   workflows: [SERVERS],
+  workspace: ['gitea for repositories', 'git-lfs for repositories', 'openssl', 'bubblewrap'],
   'write-watch': ENGINE,
 }

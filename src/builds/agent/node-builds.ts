@@ -63,6 +63,8 @@ export class NodeBuilds {
   #pruning: Timer | undefined
   /** Each promise resolves once its build has stopped using its directory. */
   readonly #unfinished = new Map<RunningBuild, Promise<void>>()
+  /** Resolves once the finished builds that will run here are unpacked. */
+  #installs: Promise<void> = Promise.resolve()
 
   constructor(needs: NodeBuildsNeeds) {
     this.#needs = needs
@@ -79,6 +81,7 @@ export class NodeBuilds {
     for (const id of this.#builds.keys()) this.#end(id)
     this.#stopped.abort()
     await Promise.all(this.#unfinished.values())
+    await this.#installs
     await this.#stopBuildKit()
     this.#idle?.cancel()
   }
@@ -237,7 +240,8 @@ export class NodeBuilds {
     build.wake?.()
     this.#needs.log.info('Build ended', { service: job.service, state: build.progress.state })
 
-    if (job.zstd?.runsHere) await this.#install(job, build)
+    // The next build need not wait for this. If it deletes a layer too early, the bundle is fetched as usual.
+    if (job.zstd?.runsHere) this.#installs = Promise.all([this.#installs, this.#install(job, build)]).then(() => {})
     // The next build may replace the files that the leader has yet to read.
     if (!ended.signal.aborted) await once(ended.signal, 'abort')
   }

@@ -11,14 +11,17 @@ import { spanText } from '../../base/text/relative-time.ts'
 import { SecretMask } from '../../base/secrets/secret-mask.ts'
 import type { Clock } from '../../base/time.ts'
 import {
+  type BuildCommand,
   BUILT_FILE,
   BUILT_LIST_NAME,
   type BuiltFile,
   INNER_FOLDER,
-  KEPT_PACKAGES,
+  REUSED_STEPS,
+  REUSED_STEPS_MAX,
 } from '../../bundles/contract/build.ts'
 import { USED_INPUTS, USED_INPUTS_NAME } from '../../bundles/contract/repository-files.ts'
 import { npmVariables } from '../tool/download-settings.ts'
+import type { Preparation } from '../tool/prepare-folder.ts'
 import { readSourceBundle } from '../tool/read-source.ts'
 import type { BuildProcess, ServiceHost } from '../../runtime/index.ts'
 import { builtPath, PYTHON_PACKAGES } from '../../service/index.ts'
@@ -32,6 +35,7 @@ import { javaCacheVariables } from './java-caches.ts'
 import { BOOT_FILE, inputsFile, inputsKey, type PreviousBuildNeeds } from './previous-build.ts'
 import type { AppAnswers } from '../contract/probe.ts'
 import { askApp, type ProbeRunner, programProbe } from './run-probe.ts'
+import { planSteps } from './step-plan.ts'
 
 export interface BuildNeeds extends PreviousBuildNeeds {
   clock: Clock
@@ -155,7 +159,10 @@ async function build(
     // The tool notices input that ends early.
     const takeInput: BuildProcess['takeInput'] = (stdin) => void pipeline(input(), stdin).catch(() => {})
     const result = await run({ command: [...tool.command, ...args], readable: tool.readable, takeInput, ...more })
-    if (result === 0 || result === KEPT_PACKAGES) return result
+    if (result === 0) return 0
+
+    const reusedSteps = Number(result) - REUSED_STEPS
+    if (reusedSteps > 0 && reusedSteps <= REUSED_STEPS_MAX) return reusedSteps
     throw new Error(log.lines.at(-1)?.replace(/\.$/, '') ?? `the build tool ended with ${result}`)
   }
   const finish = async (runProbe: ProbeRunner): Promise<BuildResult> => {
@@ -191,7 +198,11 @@ async function build(
     return result
   }
   const source = (): AsyncIterable<Uint8Array> => store.read(job.source, 0, signal)
-  const { settings, outer } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
+  const {
+    settings,
+    outer,
+    steps: workspace,
+  } = await readSourceBundle(source(), { digest: job.source, sizeBytes, signal })
   const inRepository = INNER_FOLDER.parse(outer?.within ?? '')
   const root = join(work, 'app', inRepository)
   const folder = join(root, job.folder)
@@ -201,22 +212,30 @@ async function build(
   if (!onlyPacks) {
     await rm(keyFile, { force: true })
     const variables = { ...requested, ...job.secrets }
-    const reusable = job.commands.some(({ inputs }) => inputs !== undefined) ? 'all' : 'python'
-    const kept = lastPackagesKey === packagesKey ? reusable : 'none'
-    const prepared = await runTool(
-      ['prepare', work, job.source, String(sizeBytes), kept, strict ? 'strict' : 'lenient', inRepository],
+    const { steps, plan } = planSteps(job, requested, workspace, bootId)
+    const isRepeated = lastPackagesKey === packagesKey
+    const preparation: Preparation = { isRepeated, isStrict: Boolean(strict), within: inRepository, plan }
+    const reused = await runTool(
+      ['prepare', work, job.source, String(sizeBytes), JSON.stringify(preparation)],
       source,
       {
         env: { ...npmVariables(variables, { root, folder }), ...own },
       },
     )
-    const pythonPath = [join(folder, PYTHON_PACKAGES), job.env['PYTHONPATH']].filter(Boolean).join(':')
-    const caches = javaCacheVariables(home, variables)
-    const env = { CI: 'true', NO_COLOR: '1', ...variables, ...caches, ...own, PYTHONPATH: pythonPath }
+
     const path = [...builtPath(folder, root), join(home, '.local/bin')]
-    if (prepared === KEPT_PACKAGES) log.add(['Keeping node_modules, because the packages have not changed'])
-    for (const { line, folder: within, inputs, advice } of job.commands) {
-      if (inputs !== undefined && prepared === KEPT_PACKAGES) continue
+    const runCommand = async ({ line, folder: within, advice }: BuildCommand, given = requested): Promise<void> => {
+      const pythonPath = [join(folder, PYTHON_PACKAGES), given['PYTHONPATH']].filter(Boolean).join(':')
+      const all = { ...given, ...job.secrets }
+      const env = {
+        CI: 'true',
+        NO_COLOR: '1',
+        ...all,
+        ...javaCacheVariables(home, all),
+        ...own,
+        PYTHONPATH: pythonPath,
+      }
+
       log.add([mask.text(`${within}$ ${line}`)])
       const command = ['/bin/sh', '-c', 'cd "$1" && exec /bin/sh -c "$2" 2>&1', 'sh', join(root, within), line]
       const before = log.total
@@ -224,12 +243,28 @@ async function build(
       const printed = log.total > before ? log.lines.slice(before - log.total) : []
       if (result !== 0) throw new Error(failureText(mask.text(line), result, advice, printed))
     }
+
+    for (const [index, command] of job.commands.entries()) {
+      const at = steps.findIndex(({ commands }) => commands.includes(index))
+      const step = steps[at]
+      const isReused = step !== undefined && at < reused
+      if (!isReused) await runCommand(command, step?.variables)
+      if (step?.commands.at(-1) !== index) continue
+
+      if (isReused) log.add([reuseText(at, command)])
+      else await runTool(['record', work, String(at)], () => [], {})
+    }
     await writeFile(keyFile, `${key} ${packagesKey}`)
   }
   await runTool(['pack', work, output, job.zstd ? 'zstd' : 'gzip'], () => [settings], { writable: [work, output] })
   const scratch = join(directory, 'probe')
   const result = await finish(programProbe({ work, root, folder, scratch, path: builtPath(folder, root), run }))
   return outer ? { ...result, used: USED_INPUTS.parse(await readResult(output, USED_INPUTS_NAME)) } : result
+}
+
+function reuseText(step: number, { folder }: BuildCommand): string {
+  if (step === 0) return 'Keeping node_modules, because the packages have not changed'
+  return `Keeping the build of ${folder}, because nothing that it reads has changed`
 }
 
 /** Builds do not sync their files, so a power cut can leave empty ones in a cache. Steps from before a reboot are never reused. */

@@ -102,6 +102,14 @@ export type RevisionBuild = Internal<typeof REVISION_BUILDS>['builds'][number]
 /** Set in a job's `env` if the node must refuse a runtime version that it cannot provide. */
 export const STRICT_VERSIONS = 'P2P_STRICT_VERSIONS'
 
+const INSTALLER_VARIABLE =
+  /^(p?npm|yarn|bun|corepack|node(?!_ENV$)|puppeteer|playwright|cypress|sharp|electron|sentrycli|husky|skip|cargo|rust|pkg_config|ssl|ld)(_|$)|^(PATH|CI|CC|CXX|(C|CXX|CPP|LD|MAKE)FLAGS|PYTHON|JOBS)$|(^|_)(proxy|mirror|registry|download|binary|binaries|install|postinstall)(_|$)/i
+
+/** Whether package managers, compilers or the install scripts of packages usually read a variable of this name. */
+export function isInstallerVariable(name: string): boolean {
+  return INSTALLER_VARIABLE.test(name)
+}
+
 /** What the leader asks a node to build. */
 export const BUILD_JOB = z.strictObject({
   id: z.string().max(200),

@@ -11,6 +11,10 @@ import type { Build } from '../contract/build.ts'
 const USUAL_BUILD_MB = 1_536
 const PYTHON_COMMAND = /\b(python|pip)3?\b/
 
+export function usesPython(commands: Build['commands']): boolean {
+  return commands.some(({ line }) => PYTHON_COMMAND.test(line))
+}
+
 /** Returns the nodes that may run a build, including suspected ones. */
 export function ableBuilders(nodes: readonly PlanNode[], labels: Record<string, string>): PlanNode[] {
   return nodes.filter((node) => isOnline(node) && isEligible(node, { placement: { labels } }))
@@ -69,7 +73,7 @@ export function chooseBuilder(
       .join('') + hash('sha256', JSON.stringify([cache, node.nodeId]))
   const queueOf = ({ nodeId }: PlanNode): number => busy.filter((each) => each === nodeId).length
   const matching = ableBuilders(nodes, labels)
-  const isPython = build.commands?.some(({ line }) => PYTHON_COMMAND.test(line)) === true
+  const isPython = usesPython(build.commands ?? [])
   const withPip = matching.filter(({ lacksPip }) => !(isPython && lacksPip))
   // If no node has pip, the build fails with the fix, unless it needs none.
   const able = withPip.length > 0 ? withPip : matching

@@ -1,7 +1,9 @@
 import { hash } from 'node:crypto'
 import { ENGINE_LABEL } from '../../base/cluster/member.ts'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
+import { isPublicName } from '../../base/text/variables.ts'
 import type { RepositoryHashes } from '../../bundles/contract/repository-files.ts'
-import { type Build, STRICT_VERSIONS } from '../contract/build.ts'
+import { type Build, isInstallerVariable, STRICT_VERSIONS } from '../contract/build.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../../deploy/contract/deployment.ts'
 import type { ProjectRequest } from '../../deploy/contract/project.ts'
 import { deploymentOf } from '../../deploy/plan/index.ts'
@@ -14,7 +16,7 @@ import type { Reconciler } from '../../deploy/coordinator/reconciler.ts'
 import type { StoredOrchestrator } from '../../deploy/coordinator/stored-orchestrator.ts'
 import { withBuilds } from './build-results.ts'
 import { type BuildVariables, buildVariables, missingVariableWarnings } from './build-variables.ts'
-import { ableBuilders, noBuilderText, unmetPinProblem } from './choose-builder.ts'
+import { ableBuilders, noBuilderText, unmetPinProblem, usesPython } from './choose-builder.ts'
 import { hasSameRepositoryInputs, originOf, recordedBuilds } from './repository-inputs.ts'
 import { areCurrent, type PlannedProbe, planProbe } from './plan-probe.ts'
 import { settingsWarnings } from './settings-warnings.ts'
@@ -31,6 +33,7 @@ interface PlanBuildNeeds {
 }
 
 const SQL_KINDS: readonly unknown[] = ['postgres', 'mysql', 'mariadb']
+const INSTALLS_PACKAGES = /\b(npm|pnpm|yarn|bun) (ci|install)\b/
 
 type Assumed = NonNullable<Parameters<StoredOrchestrator['prepare']>[1]>
 type BuildStep = PlannedStep & { action: 'build' }
@@ -105,9 +108,10 @@ export function projectBuilds(needs: PlanBuildNeeds): ProjectFeature {
         },
         finish() {
           const steps = builds.flatMap(({ step }) => step ?? [])
+          // A node reuses its previous build, so services with the same commands and variables come together.
+          const groups = Map.groupBy(steps, ({ cache, env, build }) => JSON.stringify([cache, env, build.commands]))
           return {
-            // A node reuses its previous build, so services with the same variables come together.
-            first: [...Map.groupBy(steps, ({ cache, env }) => JSON.stringify([cache, env])).values()].flat(),
+            first: [...groups.values()].flat(),
             inputs: steps.map(({ source }) => source),
             ...(builds.length > 0 && { revision: { builds: builds.map(({ record }) => record) } }),
           }
@@ -344,13 +348,21 @@ function cacheIdOf(needs: PlanBuildNeeds, request: ProjectRequest, spec: BuildSp
   const users = original === undefined ? (isLimitedToServices ? spec.service : '') : rehearsers
 
   const service = original === undefined ? spec.service : spec.service.replace(project, original)
-  return idOf([
-    original ?? project,
-    users,
-    Object.values(secrets).sort(),
-    recipeOf(needs, { ...spec, service }),
-    folder,
-  ])
+  const recipe = workspaceRecipeOf(spec) ?? [recipeOf(needs, { ...spec, service }), folder]
+  return idOf([original ?? project, users, Object.values(secrets).sort(), ...recipe])
+}
+
+/** Identifies how the JavaScript workspace around a service is installed. Services that agree on that share a cache, and so an installation. */
+function workspaceRecipeOf({ build, env }: BuildSpec): unknown[] | undefined {
+  const { commands, folder } = build
+  const isAbove = (other: string): boolean => other !== folder && isAtOrBelow(folder, other)
+  const installation = commands.filter((each) => isAbove(each.folder) && INSTALLS_PACKAGES.test(each.line))
+  // A virtual environment lasts only until the next build in its cache.
+  if (installation.length === 0 || usesPython(commands)) return undefined
+
+  const isForInstallation = (name: string): boolean =>
+    isInstallerVariable(name) || (Object.hasOwn(build.env ?? {}, name) && !isPublicName(name))
+  return ['workspace', installation.map(({ line }) => line), Object.keys(env).filter(isForInstallation)]
 }
 
 /** Returns the project that keeps a rehearsal's caches, because the rehearsal itself is soon deleted. */

@@ -66,6 +66,11 @@ export function scriptRunner(root: string): string {
   return packageManager(root).manager
 }
 
+/** Returns the commands that install the packages of a folder or workspace. */
+export function installCommands(root: string): BuildCommand[] {
+  return packageManager(root).install
+}
+
 /** Of several lock files, one that contradicts package.json gives way to one that does not. Bun's binary file cannot be checked. */
 function usableLocks(root: string): string[] {
   const all = LOCK_FILES.filter((file) => has(root, file))

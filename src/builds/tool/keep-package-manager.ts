@@ -1,5 +1,16 @@
 /* Adds pnpm, Yarn or Bun to a build's output, so that start and release commands have it on any node, also offline. */
-import { copyFileSync, cpSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  cpSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { basename, delimiter, dirname, join, relative } from 'node:path'
 import { RUNTIME_PROGRAMS } from '../../service/index.ts'
 import { has } from '../detect/project.ts'
@@ -24,10 +35,11 @@ const PNPM_SETTINGS = [
 type KeptManager = 'script' | 'native' | 'unavailable'
 
 /**
- * Copies the build's package manager into a service's folder, and puts a command for it in the service's PATH.
+ * Copies the build's package manager into its output, and puts a command for it in the service's PATH.
  * @param home the build's home folder
+ * @param root the top of the output. The services of a workspace have their duplicates there, and so share its layers
  */
-export function keepPackageManager(manager: string, folder: string, home: string): KeptManager {
+export function keepPackageManager(manager: string, folder: string, home: string, root = folder): KeptManager {
   const program = findProgram(manager, home)
   if (program === undefined) return 'unavailable'
 
@@ -40,7 +52,7 @@ export function keepPackageManager(manager: string, folder: string, home: string
   // Services that share a build pack the same folder, and an app that starts with Bun has it already.
   const programs = join(folder, RUNTIME_PROGRAMS)
   if (!has(programs, manager)) {
-    const target = join(folder, TOOLS_FOLDER, manager)
+    const target = join(root, TOOLS_FOLDER, manager)
     const duplicate = isNative ? copyProgram(program, target) : copyPackage(program, target)
     writeCommand(join(programs, manager), `"\${0%/*}/${relative(programs, duplicate)}"`)
   }
@@ -65,8 +77,26 @@ function copyProgram(program: string, target: string): string {
 /** Copies the package that a script belongs to. @returns the script's path in the duplicate */
 function copyPackage(script: string, target: string): string {
   const source = packageOf(script)
-  cpSync(source, target, { recursive: true, verbatimSymlinks: true })
+  try {
+    linkFolder(source, target)
+  } catch {
+    // A package manager that is installed on the node may be on another mount.
+    rmSync(target, { recursive: true, force: true })
+    cpSync(source, target, { recursive: true, verbatimSymlinks: true })
+  }
   return join(target, relative(source, script))
+}
+
+/** With hard links, the files are the same in each build, and need not be compressed again. */
+function linkFolder(source: string, target: string): void {
+  mkdirSync(target, { recursive: true })
+  for (const entry of readdirSync(source, { withFileTypes: true })) {
+    const from = join(source, entry.name)
+    const to = join(target, entry.name)
+    if (entry.isDirectory()) linkFolder(from, to)
+    else if (entry.isSymbolicLink()) symlinkSync(readlinkSync(from), to)
+    else linkSync(from, to)
+  }
 }
 
 /** A package has its commands in `bin`, or beside its package.json. */

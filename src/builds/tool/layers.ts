@@ -131,7 +131,8 @@ function stampOf(root: string, entries: readonly LayerFileEntry[]): string {
   const files = entries.filter(({ type }) => type === 'file')
   const versions = files.map(({ path }) => {
     const { ino, ctimeMs, mtimeMs } = lstatSync(join(root, path))
-    return [ino, ctimeMs, mtimeMs]
+    // Each build links the package manager's files again, which sets that time.
+    return [ino, path.startsWith(TOOLS_FOLDER) ? 0 : ctimeMs, mtimeMs]
   })
   return hash('sha256', JSON.stringify([entries, versions]))
 }

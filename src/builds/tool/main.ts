@@ -9,11 +9,11 @@ import { json, text } from 'node:stream/consumers'
 import { createGunzip, createZstdDecompress } from 'node:zlib'
 import { messageOf } from '../../base/errors.ts'
 import { ByteStreamReader } from '../../bundles/archive/byte-reader.ts'
-import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, KEPT_PACKAGES } from '../../bundles/contract/build.ts'
+import { BUILD_NOTE_PREFIX, type BuiltImage, type ContextRequest, REUSED_STEPS } from '../../bundles/contract/build.ts'
 import { USED_INPUTS_NAME } from '../../bundles/contract/repository-files.ts'
 import { reportOwnCrashes, runChild, useCrashExitCode } from '../../platform/os/index.ts'
 import type { SourceSettings } from './pack-source.ts'
-import type { KeptPackages } from './prepare-folder.ts'
+import type { Preparation } from './prepare-folder.ts'
 
 /** The disk is flushed in the background after this much of compressed layers, so that little is left for the last flush. */
 const UNFLUSHED_BYTES_MAX = 16 * 1_024 * 1_024
@@ -27,8 +27,11 @@ try {
   if (task === 'prepare') {
     const { prepareFolder } = await import('./prepare-folder.ts')
     const source = { content: process.stdin, digest: rest[0] ?? '', sizeBytes: Number(rest[1]) }
-    if (await prepareFolder(directory, source, rest[2] as KeptPackages, rest[3] === 'strict', rest[4]))
-      process.exitCode = KEPT_PACKAGES
+    const reused = await prepareFolder(directory, source, JSON.parse(rest[2] ?? '') as Preparation)
+    if (reused > 0) process.exitCode = REUSED_STEPS + reused
+  } else if (task === 'record') {
+    const { recordStep } = await import('./reusable-steps.ts')
+    recordStep(directory, Number(rest[0]))
   } else if (task === 'pack') {
     const { packOutput } = await import('./pack-output.ts')
     const settings = JSON.parse(await text(process.stdin)) as SourceSettings

@@ -27,13 +27,13 @@ import { knownProgram } from '../detect/known-program.ts'
 import { shellStartScript, siteFolder, startScriptName, startsPreview, startWords } from '../detect/node-apps.ts'
 import { hasRouter } from '../detect/php-site.ts'
 import { commandTexts, has, isRunnable, text } from '../detect/project.ts'
-import { checkLimits, type LayerFileEntry, packLayers, STAMPS_NAME } from './layers.ts'
+import { checkLimits, type LayerFileEntry, packLayers, STAMPS_NAME, TOOLS_FOLDER } from './layers.ts'
 import { scriptRunner } from './javascript-commands.ts'
 import { keepPackageManager } from './keep-package-manager.ts'
 import { innerTarget } from './links.ts'
 import type { SourceSettings } from './pack-source.ts'
-import { CACHE_FOLDERS } from './prepare-folder.ts'
 import { workspaceOf } from './source-files.ts'
+import { CACHE_FOLDERS } from './source-tree.ts'
 import { checkSite } from './check-site.ts'
 import { bundledNode } from './runtimes.ts'
 import { BUNDLED_NODE } from '../contract/build.ts'
@@ -214,7 +214,7 @@ function addPackageManager(
   if (isStandalone && !isCalled) return { notes: [] }
 
   const top = join(root, posix.relative(settings.outer?.within ?? '', ''))
-  const kept = keepPackageManager(manager, folder, join(top, '../home'))
+  const kept = keepPackageManager(manager, folder, join(top, '../home'), root)
   const warning = `Warning: the build has no ${manager} that can be copied, so install it on each node that runs ${settings.service}`
   return { needsPlatform: isCalled && kept === 'native', notes: isCalled && kept === 'unavailable' ? [warning] : [] }
 }
@@ -225,7 +225,8 @@ function entriesOf(root: string, folder: string, listed: readonly string[]): Lay
   const named = listed.filter((each) => !each.startsWith('!'))
   const missing = named.find((path) => !has(root, inRoot(path)))
   if (missing !== undefined) throw unbuildableError(missing, 'is listed in "files", but the build has not produced it')
-  const tops = named.length === 0 || named.includes('.') ? [''] : [...named, '.p2p', 'package.json'].map(inRoot)
+  const tops =
+    named.length === 0 || named.includes('.') ? [''] : [...[...named, '.p2p', 'package.json'].map(inRoot), TOOLS_FOLDER]
   const excluded = [...listed.flatMap((each) => (each.startsWith('!') ? each.slice(1) : [])), ...CACHE_FOLDERS].map(
     inRoot,
   )

@@ -15,7 +15,7 @@ import { applyReserved } from '../packing/reserved-files.ts'
 import { type PackedBundle, packFiles } from '../../bundles/archive/write-bundle.ts'
 import { type BuildCommand, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
 import { DOCKERFILES, hasPythonService, usesSdk } from '../detect/detect-service.ts'
-import { has } from '../detect/project.ts'
+import { commandTexts, has } from '../detect/project.ts'
 import { unkeptFolderWarnings } from '../detect/unkept-folders.ts'
 import { checkSource } from './check-source.ts'
 import { buildCommands } from './commands.ts'
@@ -28,6 +28,7 @@ import type { RepositoryLayout } from './track-repository-reads.ts'
 import { pinProblem, runtimePins, runtimesOf } from '../detect/runtime-pins.ts'
 import { wantedNode } from './runtimes.ts'
 import { readPackageJson } from '../packing/installed-packages.ts'
+import { withWorkspaceParts, type WorkspaceSteps, workspaceSteps } from './workspace-source.ts'
 
 /** Spring Boot needs more than the usual 30 s to start on a small or busy machine. */
 const JAVA_START_MS = 120_000
@@ -46,6 +47,8 @@ export interface SourceSettings {
   links: Record<string, string>
   /** Set if the bundle has the rest of the repository too. */
   outer?: RepositoryLayout | undefined
+  /** Set for a service in a JavaScript workspace. */
+  steps?: WorkspaceSteps | undefined
 }
 
 interface SourceOptions extends PackOptions {
@@ -55,6 +58,8 @@ interface SourceOptions extends PackOptions {
   omitsRepository?: boolean | undefined
   /** The absolute paths that the project's services exclude with "files". */
   excluded?: readonly string[] | undefined
+  /** The values of the service's variables, which may be paths into its workspace. */
+  values?: readonly string[] | undefined
 }
 
 /**
@@ -99,8 +104,8 @@ export async function packSource(
   }
   const reserved = applyReserved(root, selection, manifest, options.reserved ?? [])
 
-  const repository = await repositoryFilesOf(source, [...selection.files.values()], options, own)
-  const { top, settings: { within = '' } = {} } = repository
+  const outside = await repositoryFilesOf(source, [...selection.files.values()], options, own)
+  const { top, settings: { within = '' } = {} } = outside
   const links: SourceSettings['links'] = {}
   for (const path of linkPaths)
     links[path.normalize('NFC')] = innerTarget(top, posix.join(within, path)) ?? refuseLink(path, source.folder)
@@ -114,13 +119,32 @@ export async function packSource(
     release: await options.releaseCommandOf?.(service),
     reserved: reserved.map((path) => slashed(relative(absolute, join(root, path)))),
     links,
-    outer: repository.settings,
   }
   const release = [settings.release, manifest.release].find((each) => typeof each === 'string')
   const start = project.command ?? [manifest.exec?.command, ...(manifest.exec?.args ?? [])].join(' ')
   const detected = buildCommands(source, { ...own, start, release })
   const runs = { manifest, release: settings.release === null ? null : release, command: project.command }
   checkSource({ ...source, paths: [...selection.files.keys()] }, runs, own, detected.build)
+
+  const chosen = (line: string | false | undefined, usual: BuildCommand[]): BuildCommand[] =>
+    line === undefined ? usual : line === false ? [] : [{ line, folder: source.folder }]
+  const commands = [
+    ...detected.setup,
+    ...chosen(own.install, detected.install),
+    ...chosen(own.command, detected.build),
+    ...detected.finish,
+  ]
+  const trusting = trustingCa(commands, source, own)
+  const run = [
+    ...commandTexts(absolute, manifest),
+    start,
+    release ?? '',
+    JSON.stringify(manifest),
+    ...(options.values ?? []),
+  ]
+  const repository = withWorkspaceParts(source, selection.files, outside, { build: buildTexts(own), run })
+  settings.outer = repository.settings
+  settings.steps = workspaceSteps(source, commands, trusting.length - commands.length, own)
 
   const scripts = detected.files.map(({ path, text }) => generatedFile(path.normalize('NFC'), utf8(text)))
   const files = [
@@ -131,14 +155,6 @@ export async function packSource(
   ]
   refuseLfsPointers(files.sort((a, b) => (a.path < b.path ? -1 : 1)))
 
-  const chosen = (line: string | false | undefined, usual: BuildCommand[]): BuildCommand[] =>
-    line === undefined ? usual : line === false ? [] : [{ line, folder: source.folder }]
-  const commands = [
-    ...detected.setup,
-    ...chosen(own.install, detected.install),
-    ...chosen(own.command, detected.build),
-    ...detected.finish,
-  ]
   if (commands.length === 0) {
     // Plain PHP has "build" only in order to get an image.
     if (runtimesOf(absolute).includes('php')) return packBundle(folder, output, options)
@@ -169,20 +185,23 @@ export async function packSource(
   }
   const metadata = { service, version: settings.version, kind: 'exec', manifest, isSource: true } as const
   const packed = await packFiles(files, metadata, output, options.signal, options)
-  return { ...packed, notes, build: { folder: source.folder, commands: trustingCa(commands, source, own) } }
+  return { ...packed, notes, build: { folder: source.folder, commands: trusting } }
 }
 
 async function repositoryFilesOf(
   source: BuildSourceFiles,
-  own: readonly PackedFile[],
+  files: readonly PackedFile[],
   { omitsRepository, reserved = [], excluded = [] }: SourceOptions,
-  { install, command, env = {} }: CommandSettings,
+  own: CommandSettings,
 ): Promise<RepositorySelection> {
   if (omitsRepository) return { top: source.root, files: [], notes: [] }
 
   const ofVariables = reserved.filter(({ hasVariables }) => hasVariables).map(({ path }) => path)
-  const texts = [install, command, ...Object.values(env)].filter((text) => typeof text === 'string')
-  return selectRepositoryFiles(source, { own, texts, excluded: [...excluded, ...ofVariables] })
+  return selectRepositoryFiles(source, { own: files, texts: buildTexts(own), excluded: [...excluded, ...ofVariables] })
+}
+
+function buildTexts({ install, command, env = {} }: CommandSettings): string[] {
+  return [install, command, ...Object.values(env)].filter((text) => typeof text === 'string')
 }
 
 /** @throws {DeployError} if nothing would be built */

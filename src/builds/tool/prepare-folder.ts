@@ -8,22 +8,28 @@ import { readBundle } from '../../bundles/archive/read-bundle.ts'
 import { has, text } from '../detect/project.ts'
 import { staysInside } from './links.ts'
 import type { SourceSettings } from './pack-source.ts'
+import { restoreSteps, type StepPlan } from './reusable-steps.ts'
 import { checkRuntimes, provideNode } from './runtimes.ts'
+import { CACHE_FOLDERS } from './source-tree.ts'
 import { placeRepositoryFiles } from './track-repository-reads.ts'
 import { messageOf } from '../../base/errors.ts'
 import { BUILD_NOTE_PREFIX, SOURCE_SETTINGS_PATH } from '../../bundles/contract/build.ts'
+import { placeInRepository } from '../../bundles/contract/repository-files.ts'
 
-/** Folders that make the next build faster. Apart from packages, everything else starts afresh, so that no deleted file survives. */
-export const CACHE_FOLDERS = [
-  '.next/cache',
-  '.angular/cache',
-  '.parcel-cache',
-  'tmp/cache/assets',
-  'tmp/cache/bootsnap',
-]
+/** Has the {@link CACHE_FOLDERS} of the services that were built before, by their paths in the source. */
+const STORED_CACHES = 'caches'
+/** Has the folder of the service that was built last. */
+const LAST_FOLDER = 'folder'
 
-/** Which of the previous build's packages may be used again. */
-export type KeptPackages = 'all' | 'python' | 'none'
+export interface Preparation {
+  /** Whether the previous build had the same commands and variables. */
+  isRepeated: boolean
+  /** Whether a version that cannot be honoured is an error. */
+  isStrict: boolean
+  /** The source's root in its repository. */
+  within?: string | undefined
+  plan?: StepPlan
+}
 
 export interface SourceBundle {
   content: AsyncIterable<Uint8Array>
@@ -33,17 +39,13 @@ export interface SourceBundle {
 
 /**
  * Replaces the previous build in `work/app` with a bundle's source, and adds the Node.js that it asks for.
- * @param isStrict whether a version that cannot be honoured is an error
- * @param within the source's root in its repository
- * @returns whether its node_modules were kept
+ * @returns the number of the plan's steps that need not run
  */
 export async function prepareFolder(
   work: string,
   { content, ...bundle }: SourceBundle,
-  kept: KeptPackages,
-  isStrict: boolean,
-  within = '',
-): Promise<boolean> {
+  { isRepeated, isStrict, within = '', plan = { keys: [], knowsInputs: false, isWorkspace: false } }: Preparation,
+): Promise<number> {
   const root = join(work, 'app', within)
   const previous = join(work, 'previous', within)
   for (const name of ['previous', 'tmp']) await removeFolder(join(work, name))
@@ -65,8 +67,7 @@ export async function prepareFolder(
   rmSync(join(root, SOURCE_SETTINGS_PATH))
   for (const [path, target] of Object.entries(links))
     if (staysInside(posix.join(within, path), target)) symlinkSync(target, place(path))
-  for (const path of CACHE_FOLDERS.map((each) => join(folder, each)))
-    if (has(previous, path) && !has(root, path)) renameSync(join(previous, path), place(path))
+  exchangeCaches(work, join(within, folder))
   try {
     checkRuntimes(join(root, folder))
   } catch (error) {
@@ -76,19 +77,35 @@ export async function prepareFolder(
   provideNode([join(root, folder), root], join(work, 'home'))
   const own = join(root, folder, RUNTIME_PROGRAMS, 'node')
   const version = execFileSync(has('', own) ? own : 'node', ['--version'], { encoding: 'utf8' })
-  const keeps = kept === 'all' && text(work, 'node-version') === version
-  writeFileSync(join(work, 'node-version'), version)
-  for (const { path } of keeps ? files.filter((file) => basename(file.path) === 'package.json') : []) {
-    const packages = join(dirname(path), 'node_modules')
-    if (has(previous, packages)) renameSync(join(previous, packages), join(root, packages))
-  }
   // The build's own script decides whether it still fits.
   const environment = join(folder, PYTHON_PACKAGES)
-  if (kept !== 'none' && has(previous, join(environment, 'inputs')))
+  if (isRepeated && has(previous, join(environment, 'inputs')))
     renameSync(join(previous, environment), place(`${environment}-previous`))
-  await removeFolder(join(work, 'previous'))
 
   const paths = files.map(({ path }) => path)
   placeRepositoryFiles(work, folder, paths, outer)
-  return keeps
+
+  const packageFolders = paths
+    .filter((path) => basename(path) === 'package.json' && !placeInRepository(path))
+    .map((path) => join(within, dirname(path), 'node_modules'))
+  const keys = plan.keys.map((key) => `${key} ${version}`)
+  const reused = restoreSteps(work, { ...plan, keys, packageFolders }, isRepeated)
+
+  await removeFolder(join(work, 'previous'))
+  return reused
+}
+
+/** The services of a workspace take turns in one directory, and each gets its own caches back. @param folder from the top of the repository */
+function exchangeCaches(work: string, folder: string): void {
+  const move = (from: string, to: string, service: string): void => {
+    for (const path of CACHE_FOLDERS.map((each) => join(service, each))) {
+      if (!has(join(work, from), path) || has(join(work, to), path)) continue
+      mkdirSync(dirname(join(work, to, path)), { recursive: true })
+      renameSync(join(work, from, path), join(work, to, path))
+    }
+  }
+
+  move('previous', STORED_CACHES, text(work, LAST_FOLDER) || folder)
+  move(STORED_CACHES, 'app', folder)
+  writeFileSync(join(work, LAST_FOLDER), folder)
 }

@@ -10,7 +10,7 @@ const SETTINGS_BYTES_MAX = 1_024 * 1_024
 export async function readSourceBundle(
   content: AsyncIterable<Uint8Array>,
   options: Pick<ReadBundleOptions, 'digest' | 'sizeBytes' | 'signal'>,
-): Promise<{ filesId: string; settings: string; outer: SourceSettings['outer'] }> {
+): Promise<{ filesId: string; settings: string } & Pick<SourceSettings, 'outer' | 'steps'>> {
   const parts: Uint8Array[] = []
   const { files } = await readBundle(content, {
     ...options,
@@ -22,7 +22,12 @@ export async function readSourceBundle(
   })
   if (parts.length === 0) throw bundleError('P2P_BUNDLE_INVALID', 'build', undefined, 'is not the source of a build.')
   const settings = Buffer.concat(parts).toString()
-  const { links, outer } = JSON.parse(settings) as SourceSettings
+  const { links, outer, steps } = JSON.parse(settings) as SourceSettings
   const seen = files.filter(({ path }) => path !== SOURCE_SETTINGS_PATH)
-  return { filesId: hash('sha256', JSON.stringify(outer ? [seen, links, outer] : [seen, links])), settings, outer }
+  return {
+    filesId: hash('sha256', JSON.stringify(outer ? [seen, links, outer] : [seen, links])),
+    settings,
+    outer,
+    steps,
+  }
 }

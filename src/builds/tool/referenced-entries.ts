@@ -30,13 +30,17 @@ export function referencedEntries(
   }
 
   commands.forEach(search)
-  for (const file of files) {
-    const content = statSync(file).size <= SEARCHED_BYTES_MAX ? readFileSync(file) : undefined
-    if (content && !content.includes(0)) search(content.toString())
-  }
+  for (const file of files) search(searchedCode(file))
 
   // `../../apps` may lead to any entry in `apps`, such as `apps/api`.
   return entries.filter(
     (entry) => segments.has(posix.basename(entry)) || entry.split('/').some((name) => namesAfterDotDot.has(name)),
   )
+}
+
+/** Returns the text of a file, or nothing if it is large, binary or not a file. */
+export function searchedCode(file: string): string {
+  const stats = statSync(file, { throwIfNoEntry: false })
+  const content = stats?.isFile() && stats.size <= SEARCHED_BYTES_MAX ? readFileSync(file) : undefined
+  return content && !content.includes(0) ? content.toString() : ''
 }

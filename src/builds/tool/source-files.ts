@@ -156,13 +156,18 @@ export function isPackageOf(root: string, folder: string): boolean {
   return patterns.some((pattern) => posix.matchesGlob(folder, posix.join(pattern, '.').replace(/\/$/, '')))
 }
 
-/** Returns the service's folder, after those of the workspace's packages that it depends on. */
-export function workspaceNeeds({ root, folder, paths }: BuildSourceFiles): string[] {
-  const packages = paths
+/** Lists the folders of a workspace's packages. */
+export function workspacePackages({ root, paths }: BuildSourceFiles): string[] {
+  return paths
     .filter((path) => path.endsWith('/package.json'))
     .map((path) => posix.dirname(path))
     .filter((each) => isPackageOf(root, each))
-  const byName = new Map(packages.map((each) => [readPackageJson(join(root, each)).name, each]))
+}
+
+/** Returns the service's folder, after those of the workspace's packages that it depends on. */
+export function workspaceNeeds(source: BuildSourceFiles): string[] {
+  const { root, folder } = source
+  const byName = new Map(workspacePackages(source).map((each) => [readPackageJson(join(root, each)).name, each]))
   const seen = new Set<string>()
   const order = [] as string[]
   const visit = (each: string | undefined): void => {

@@ -24,6 +24,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
+import { isAtOrBelow } from '../../base/system/is-within.ts'
 import { tryOr } from '../../base/try-or.ts'
 import { BUILD_NOTE_PREFIX, INNER_FOLDER } from '../../bundles/contract/build.ts'
 import {
@@ -46,6 +47,8 @@ export interface RepositoryLayout {
   links: Record<string, string>
   /** The entries that the service's own files mention, or that tools look for by themselves. */
   expected: string[]
+  /** The root of the service's workspace in the repository. An entry in there is deployed if the build has read it. */
+  workspace?: string | undefined
 }
 
 /** A repository file or folder, with its times before the build. */
@@ -68,6 +71,9 @@ interface WatchRecord {
   references: [string, string[]][]
   /** Whether the file system updates access times. If not, every entry counts as used. */
   recordsReads: boolean
+  workspace: string | undefined
+  /** The inputs that its first steps have used, before the times were set again. */
+  noted: string[]
   /** The inputs that the build has used. Set once it has ended. */
   used?: string[]
 }
@@ -133,6 +139,8 @@ export function placeRepositoryFiles(
     expected: layout.expected,
     references,
     recordsReads: recordsReads(work),
+    workspace: layout.workspace,
+    noted: [],
   }
   writeFileSync(join(work, RECORD_NAME), JSON.stringify(record))
   if (!record.recordsReads)
@@ -142,7 +150,27 @@ export function placeRepositoryFiles(
 }
 
 /**
- * Deletes the repository files after a build, so that none is packed. It can be repeated.
+ * Counts files and folders as used, and nothing else that has happened so far. Call it after setting all access times to zero again.
+ * @param paths from the top of the repository
+ */
+export function noteUsedPaths(work: string, paths: readonly string[]): void {
+  const file = join(work, RECORD_NAME)
+  if (!existsSync(file)) return
+
+  const record = JSON.parse(readFileSync(file, 'utf8')) as WatchRecord
+  const used = new Set(paths)
+  const noted = new Set(record.noted)
+  for (const each of record.files) {
+    if (used.has(each.path)) noted.add(each.isFolder ? fileListInput(each.entry) : each.entry)
+    each.ctimeMs = statsOf(join(work, 'app', each.path))?.ctimeMs ?? each.ctimeMs
+  }
+  if (record.parents.some((path) => used.has(path))) noted.add(ENTRY_LIST_INPUT)
+
+  writeFileSync(file, JSON.stringify({ ...record, noted: [...noted] }))
+}
+
+/**
+ * Deletes the repository files after a build, so that none is packed, except for the parts of its workspace that it has read. It can be repeated.
  * @returns the inputs that the build has used, or undefined if it had no repository files
  */
 export function removeRepositoryFiles(work: string): string[] | undefined {
@@ -156,8 +184,13 @@ export function removeRepositoryFiles(work: string): string[] | undefined {
 
   for (const path of record.links) if (statsOf(join(top, path))?.isSymbolicLink()) rmSync(join(top, path))
 
+  const { used, workspace } = record
+  const isDeployed = (entry: string): boolean =>
+    workspace !== undefined && isAtOrBelow(entry, workspace) && used.includes(entry)
+  const unwanted = record.files.filter(({ entry }) => !isDeployed(entry))
+
   // What the build has written there is its output. Children come before their folders.
-  for (const { path, isFolder, mtimeMs } of record.files.toSorted((a, b) => b.path.length - a.path.length)) {
+  for (const { path, isFolder, mtimeMs } of unwanted.sort((a, b) => b.path.length - a.path.length)) {
     const absolute = join(top, path)
     const stats = statsOf(absolute)
     if (!isFolder && stats?.mtimeMs === mtimeMs) rmSync(absolute)
@@ -166,8 +199,9 @@ export function removeRepositoryFiles(work: string): string[] | undefined {
   return record.used
 }
 
-function usedInputs(top: string, { files, parents, expected, references, recordsReads }: WatchRecord): string[] {
-  const used = new Set<string>()
+function usedInputs(top: string, record: WatchRecord): string[] {
+  const { files, parents, expected, references, recordsReads } = record
+  const used = new Set(record.noted)
   for (const { entry, path, isFolder, ctimeMs } of files) {
     const stats = statsOf(join(top, path))
     // Moving or linking a file does not read it, but sets its change time.
@@ -191,13 +225,13 @@ function parentsOf(path: string): string[] {
 }
 
 /** Linux updates an access time that is older than the file's last change, even with `relatime`. */
-function markUnread(path: string): Stats {
+export function markUnread(path: string): Stats {
   utimesSync(path, 0, lstatSync(path).mtime)
   return lstatSync(path)
 }
 
 /** Whether every read changes the access time. That is not so with `noatime`, or where a duplicate shares the blocks of the original, as on Btrfs and XFS. */
-function recordsReads(work: string): boolean {
+export function recordsReads(work: string): boolean {
   const file = join(work, 'tmp/read-probe')
   const duplicate = `${file}-copy`
   writeFileSync(file, 'probe')

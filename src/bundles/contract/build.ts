@@ -95,8 +95,9 @@ export const BUILT_LIST_NAME = 'files.json'
 /** The file in a source bundle that holds the settings for packing its output. */
 export const SOURCE_SETTINGS_PATH = '.p2p/source.json'
 
-/** The exit code with which the build tool says that it has kept the previous node_modules. */
-export const KEPT_PACKAGES = 20
+/** The build tool adds the number of steps that a build can skip to this exit code. */
+export const REUSED_STEPS = 20
+export const REUSED_STEPS_MAX = 32
 
 /** The subfolders of an unpacked bundle that hold a build's output, and the list of each layer's entries. */
 export const OUTPUT_FOLDER = 'app'

@@ -537,6 +537,7 @@ async function memberOf(context: FileContext, key: string, keys: ResolvedKeys): 
   const build = buildSettings(isBuildImplied || keys.build)
   const forBuild = {
     variables: Object.keys({ ...body.env, ...keys.env }),
+    values: Object.values({ ...body.env, ...keys.env }).map(String),
     labels: spec.label ?? {},
     excluded: Object.values(file.services).flatMap(({ path = '.', files }) =>
       excludedPaths(files, path).map((each) => resolve(cli.workingDirectory, each)),

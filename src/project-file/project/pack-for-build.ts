@@ -23,6 +23,8 @@ interface BuiltService {
   build: BuildSettings
   /** The names of its variables. */
   variables: readonly string[]
+  /** Their values, as the file has them. */
+  values?: readonly string[]
   labels: Readonly<Record<string, string>>
   /** The project's services with the same folder, which share their form because they may share files. */
   siblings: readonly string[]
@@ -80,8 +82,8 @@ export async function packForBuild(
         `"build.dockerfile" is false, so "container" needs an app in Python, Ruby, PHP, Go or Java, and no "image" or "build". Remove one of the two`,
       )
     const manifest = { ...project.manifest, ...(build.dockerfile === false && { container: false }) }
-    const { omitsRepository, excluded } = service
-    const sourceOptions = { ...options, omitsRepository, excluded, project: { ...project, manifest } }
+    const { omitsRepository, excluded, values } = service
+    const sourceOptions = { ...options, omitsRepository, excluded, values, project: { ...project, manifest } }
     return complete(await packSource(folder, output, sourceOptions, settings), note === undefined ? [] : [note])
   }
   if (!form) return withoutImage()

@@ -49,7 +49,11 @@ async function build(repository: string, work: string): Promise<string> {
   }
   const packed = await packSource(join(repository, 'api'), bundle, { name: 'api', project }, {})
   const { digest, sizeBytes } = packed
-  await prepareFolder(work, { content: createReadStream(bundle), digest, sizeBytes }, 'python', true)
+  await prepareFolder(
+    work,
+    { content: createReadStream(bundle), digest, sizeBytes },
+    { isRepeated: true, isStrict: true },
+  )
 
   const cwd = join(work, 'app/api')
   const env = { HOME: join(work, 'home'), PATH: [...builtPath(cwd, cwd), '/usr/bin'].join(':') }

@@ -56,7 +56,11 @@ async function repositoryWith(t: TestContext, files: Files) {
     const { bundle, digest, sizeBytes, hashes } = await pack(command)
     const options = { digest, sizeBytes, signal: t.signal }
     const { outer } = await readSourceBundle(createReadStream(bundle), options)
-    await prepareFolder(work, { ...options, content: createReadStream(bundle) }, 'none', false, outer?.within)
+    await prepareFolder(
+      work,
+      { ...options, content: createReadStream(bundle) },
+      { isRepeated: false, isStrict: false, within: outer?.within },
+    )
 
     const output = execSync(command, { cwd: join(work, 'app/apps/web'), encoding: 'utf8' })
     const used = removeRepositoryFiles(work)

@@ -1,5 +1,7 @@
 import { existsSync, watch } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { findSource, packageSource, workspaceOf } from '../../builds/tool/source-files.ts'
+import { unneededParts } from '../../builds/workspaces/needed-parts.ts'
 import { MAIN_FILES, packageFolders } from '../../runtime/index.ts'
 import { outsideFilesOf } from '../../service/index.ts'
 import { watchFolder } from './watch-folder.ts'
@@ -53,7 +55,18 @@ async function watchImports(folder: string, onChange: (path: string) => void): P
   const main = MAIN_FILES.map((name) => join(folder, name)).find(existsSync)
   const shared = main === undefined ? [] : outsideFilesOf(main)
   const linked = (await packageFolders(folder)).filter((path) => basename(path) !== 'node_modules')
+  const used = await withoutUnneeded(linked, folder)
 
-  const ends = [watchFiles(shared, onChange), ...linked.map((path) => watchFolder(path, onChange))]
+  const ends = [watchFiles(shared, onChange), ...used.map((path) => watchFolder(path, onChange))]
   return () => ends.forEach((end) => end())
+}
+
+/** Unlike pnpm, npm and Yarn link every package of a workspace, including the other services. */
+async function withoutUnneeded(linked: string[], folder: string): Promise<string[]> {
+  const root = workspaceOf(folder)
+  if (root === undefined || existsSync(join(root, 'pnpm-workspace.yaml'))) return linked
+
+  const parts = unneededParts(packageSource(await findSource(folder)), ['dev'])
+  const unneeded = new Set(parts.keys().map((part) => join(root, part)))
+  return linked.filter((path) => !unneeded.has(path))
 }

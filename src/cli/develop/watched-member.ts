@@ -5,6 +5,7 @@ import type { LocalMember } from '../../project-file/develop/local-plan.ts'
 import type { ServiceHost } from '../../runtime/index.ts'
 import type { DevScreen } from './dev-screen.ts'
 import { Reloader } from './reloader.ts'
+import { SavedChanges } from './saved-changes.ts'
 import { SourceWatch } from './source-watch.ts'
 import { isMigration, isNotSource, isSettingsFile, restartsService, type WatchedFolder } from './saved-file.ts'
 
@@ -31,6 +32,7 @@ export class WatchedMember {
   readonly #needs: WatchedMemberNeeds
   readonly #watch: SourceWatch
   readonly #reloader = new Reloader(() => this.#reload(), DEBOUNCE_MS)
+  readonly #changes = new SavedChanges()
   readonly #folder: string
   readonly #local: LocalMember
   #savedMs: number | undefined
@@ -86,6 +88,7 @@ export class WatchedMember {
     // Each run of a job reads its files anyway. A service that has yet to start will too.
     if (keys.once || keys.cron !== undefined || !state || state.isStopped) return
     this.#savedMs ??= wallMs()
+    this.#changes.add(path)
     this.#reloader.request()
   }
 
@@ -102,8 +105,10 @@ export class WatchedMember {
   async #reload(): Promise<void> {
     const { services, screen, wallMs, onLoaded } = this.#needs
     const { name } = this.#local.member
+    const hasChanged = await this.#changes.take()
     const savedMs = this.#savedMs ?? wallMs()
     this.#savedMs = undefined
+    if (!hasChanged) return
 
     const running = (): string[] =>
       services.stateOf(name)?.instances.flatMap(({ id, state }) => (state === 'running' ? id : [])) ?? []

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test, type TestContext } from 'node:test'
@@ -8,6 +8,7 @@ import { codeFrame, locationIn } from '../../../src/cli/develop/code-frame.ts'
 import { DevScreen } from '../../../src/cli/develop/dev-screen.ts'
 import { browserCommand } from '../../../src/cli/develop/open-browser.ts'
 import { Reloader } from '../../../src/cli/develop/reloader.ts'
+import { SavedChanges } from '../../../src/cli/develop/saved-changes.ts'
 import { watchFolder } from '../../../src/cli/develop/watch-folder.ts'
 import type { CliContext } from '../../../src/client/context.ts'
 
@@ -144,6 +145,31 @@ suite('a reload', () => {
     await reloader.stop()
     assert.equal(count, 0)
   })
+})
+
+test('the events of one save cause one reload, however late they arrive', async (t) => {
+  const folder = temporaryFolder(t)
+  const file = join(folder, 'a.ts')
+  const temporary = join(folder, 'sed1')
+  const changes = new SavedChanges()
+  const reloads = (...paths: string[]): Promise<boolean> => {
+    for (const path of paths) changes.add(path)
+    return changes.take()
+  }
+
+  writeFileSync(file, '')
+  const waiting = reloads(file)
+  writeFileSync(file, 'first')
+  assert.equal(await waiting, true)
+  assert.equal(await reloads(file), false)
+
+  const { ctimeMs } = statSync(file)
+  while (statSync(file).ctimeMs === ctimeMs) {
+    writeFileSync(temporary, 'second')
+    renameSync(temporary, file)
+  }
+  assert.equal(await reloads(temporary), true)
+  assert.equal(await reloads(temporary, file), false)
 })
 
 test("reports changes to the service's files, including in new directories", async (t) => {

@@ -51,7 +51,8 @@ const FETCH_MANAGER = version ? `npm install --global --prefix "$HOME/.local" ${
 // Both sides use the same tools. The sandbox would hide those in a home folder.
 process.env['PATH'] = [dirname(process.execPath), '/usr/bin', process.env['PATH']].join(delimiter)
 
-type Ports = Readonly<Record<string, number>>
+/** Requests a service's page. */
+type Visit = (name: string) => Promise<string>
 
 function environmentOf(home: string): NodeJS.ProcessEnv {
   mkdirSync(home, { recursive: true })
@@ -64,11 +65,16 @@ async function stop(child: ChildProcess | undefined): Promise<void> {
 }
 
 /** @returns the seconds from the start of the work until each of the services responds with the word */
-async function untilServed(ports: Ports, names: readonly string[], word: string, work: () => unknown): Promise<number> {
+async function untilServed(
+  pageOf: Visit,
+  names: readonly string[],
+  word: string,
+  work: () => unknown,
+): Promise<number> {
   const startMs = performance.now()
   await work()
   for (const name of names) {
-    while (!(await visit(ports[name] as number, `${name}.localhost`).catch(() => '')).includes(word)) {
+    while (!(await pageOf(name).catch(() => '')).includes(word)) {
       assert.ok(performance.now() - startMs < WAIT_MS_MAX, `${name} does not respond with "${word}"`)
       await setTimeout(POLL_MS)
     }
@@ -116,7 +122,8 @@ async function plainServices(cleanup: Cleanup, folder: string, args: readonly st
     const env = { PORT: String(ports[name]), ROLE: name }
     children.set(name, spawn(process.execPath, args, { cwd: join(folder, 'apps', name), env, stdio: 'ignore' }))
   }
-  return { ports, restart }
+  const pageOf: Visit = (name) => visit(ports[name] as number, 'localhost')
+  return { pageOf, restart }
 }
 
 async function measurePushes(cleanup: Cleanup, round: number): Promise<void> {
@@ -137,7 +144,7 @@ async function measurePushes(cleanup: Cleanup, round: number): Promise<void> {
   const port = await freePort()
   await run('login', '--credential-file', cluster.operatorFile)
   await run('gateways', 'add', 'coordinator-1', '--http-port', String(port), '--https-port', String(await freePort()))
-  const gateway = Object.fromEntries(SERVICES.map((name) => [name, port]))
+  const gateway: Visit = (name) => visit(port, `${name}.localhost`)
 
   const { git, create } = await gitClient(forge, cwd)
   const url = `${forge.url}/team/shop.git`
@@ -188,7 +195,7 @@ async function measurePushes(cleanup: Cleanup, round: number): Promise<void> {
   const clone = join(cwd, 'by-hand')
   const plain = await plainServices(cleanup, clone, ['dist/index.js'])
   const byHand = (names: readonly string[], word: string, fetch: string[], commands: string[]): Promise<number> =>
-    untilServed(plain.ports, names, word, async () => {
+    untilServed(plain.pageOf, names, word, async () => {
       await git('.', ...fetch)
       const env = { ...environmentOf(join(cwd, 'server')), CI: 'true' }
       await execute('sh', ['-c', commands.join(' && ')], { cwd: clone, env })
@@ -234,7 +241,8 @@ async function measureDev(cleanup: Cleanup): Promise<void> {
   for (const folder of [ours, theirs]) await createWorkspace(folder, false)
 
   const port = await freePort()
-  const gateway = Object.fromEntries(SERVICES.map((name) => [name, port]))
+  // The first hostname becomes localhost.
+  const gateway: Visit = (name) => visit(port, name === SERVICES[0] ? 'localhost' : `${name}.localhost`)
   const args = [P2P, 'dev', '--site-port', String(port)]
   const dev = spawn(process.execPath, args, { cwd: ours, env: environmentOf(join(directory, 'developer')) })
   cleanup.after(() => stop(dev))
@@ -247,7 +255,7 @@ async function measureDev(cleanup: Cleanup): Promise<void> {
   )
 
   const plain = await plainServices(cleanup, theirs, ['--watch', 'src/index.ts'])
-  await untilServed(plain.ports, SERVICES, 'first', () => Promise.all(SERVICES.map(plain.restart)))
+  await untilServed(plain.pageOf, SERVICES, 'first', () => Promise.all(SERVICES.map(plain.restart)))
 
   const rows = [
     { row: "Saving a service's file", file: 'apps/web/src/index.ts', code: serviceCode, names: ['web'] },
@@ -256,8 +264,8 @@ async function measureDev(cleanup: Cleanup): Promise<void> {
   for (const [index, { row, file, code, names }] of rows.entries()) {
     for (let change = 0; change < CHANGES; change++) {
       const word = `change-${index}-${change}`
-      const save = async (folder: string, ports: Ports): Promise<number> => {
-        const seconds = await untilServed(ports, names, word, () => writeFileSync(join(folder, file), code(word)))
+      const save = async (folder: string, pageOf: Visit): Promise<number> => {
+        const seconds = await untilServed(pageOf, names, word, () => writeFileSync(join(folder, file), code(word)))
         await setTimeout(SETTLE_MS)
         return seconds
       }
@@ -267,7 +275,7 @@ async function measureDev(cleanup: Cleanup): Promise<void> {
         row,
         change,
         () => save(ours, gateway),
-        () => save(theirs, plain.ports),
+        () => save(theirs, plain.pageOf),
       )
       record({ [`${row}, reloads`]: output.slice(printed).match(/reloaded/gi)?.length ?? 0 })
     }

@@ -142,9 +142,9 @@ export const FEATURES: Record<string, Feature> = {
   backup: {
     input: inputs.VOLUME,
     command: 'backups run files',
-    http: ['POST /api/backups/files-app/run'],
+    http: ['POST /api/backups/files_volumes/run'],
     dashboard: ['services/files-app?tab=backups', 'Back up now', /^Back up now/],
-    operations: 'GET /api/backups/files-app',
+    operations: 'GET /api/backups/files_volumes',
   },
   status: { input: inputs.FLEET, command: 'status', http: ['GET /api/status'], dashboard: ['', 'fleet'] },
   services: { input: inputs.FLEET, command: 'services', http: ['GET /api/services'], dashboard: ['services', 'app5'] },

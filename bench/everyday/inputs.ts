@@ -1,5 +1,7 @@
 /* What a cluster must hold before a feature is timed. Each input is created once for each cluster, however many features use it. */
 import { randomBytes } from 'node:crypto'
+import { mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { eventually } from '../../test/e2e/support/node-process.ts'
 import { SHOP_FILES } from './shop.ts'
@@ -73,19 +75,15 @@ export const FILES = input(300, 'files', (site, count) =>
 )
 
 export const VOLUME = input(300, 'files', async (site, count) => {
-  await site.deploy(
-    'files',
-    { app: { ...IDLE, volumes: ['data'], env: { DATA: '{volume:data}' } } },
-    { 'app/README': '' },
-  )
-  await site.run(
-    'exec',
-    'files-app',
-    '--',
-    'sh',
-    '-c',
-    `head -c ${count}0000 /dev/urandom | split -a 4 -b 10000 - $DATA/`,
-  )
+  const app = { ...IDLE, volumes: ['data'], env: { DATA: '{volume:data}' } }
+  await site.deploy('files', { app }, { 'app/README': '' })
+
+  const fill = `head -c ${count}0000 /dev/urandom | split -a 4 -b 10000 - $DATA/`
+  await site.run('exec', 'files-app', '--', 'sh', '-c', fill)
+
+  const destination = join(site.directory, 'backups')
+  await mkdir(destination)
+  await site.run('backups', 'set', 'files', '--to', destination)
 })
 
 export const VARIABLES = input(25, 'variables', async (site, count) => {

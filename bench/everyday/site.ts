@@ -71,5 +71,5 @@ export async function startSite(cleanup: Cleanup, browser: Browser | undefined, 
     await run('deploy', name)
   }
 
-  return { scale, hasDatabase, cluster, page, run, http, call, settled, write, deploy }
+  return { scale, hasDatabase, directory: home.directory, cluster, page, run, http, call, settled, write, deploy }
 }

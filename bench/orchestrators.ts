@@ -1,13 +1,13 @@
 /*
  * Measures deploys beside Docker Compose and Docker Swarm, with default options. Three machines are network namespaces with a Docker each,
  * and the user has a fourth Docker. Needs root. Exits with 1 if a request failed during an update.
- *   node --conditions=source bench/orchestrators.ts [--rounds 3] [compose] [pull] [start] [kill] [update] [loss]
+ *   node --conditions=source bench/orchestrators.ts [--rounds 3] [pull] [start] [kill] [update] [loss]
  */
 import './support/prepare.ts'
 import { eventually, makeHome, p2pRunner } from '../test/e2e/support/node-process.ts'
 import { makeNetwork, type TestMachine } from '../test/e2e/support/namespaces.ts'
 import { busyboxImage, startEngine, startEngineOn, type TestEngine } from '../test/e2e/support/engine.ts'
-import { execFile, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { Agent, get } from 'node:https'
@@ -15,13 +15,14 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
-import { parseArgs, promisify } from 'node:util'
+import { parseArgs } from 'node:util'
 import { startCluster } from '../test/e2e/support/cluster.ts'
 import { pushImage, startRegistry } from '../test/e2e/support/registry.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
+import { composeFile, DATABASE_BYTES, docker, IMAGE, PAGE, SERVER } from './support/compose-project.ts'
 import { spread } from './support/spread.ts'
 
-const SCENARIOS = ['compose', 'pull', 'start', 'kill', 'update', 'loss']
+const SCENARIOS = ['pull', 'start', 'kill', 'update', 'loss']
 const { values: flags, positionals } = parseArgs({
   options: { rounds: { type: 'string', default: '3' } },
   allowPositionals: true,
@@ -30,11 +31,6 @@ const unknown = positionals.filter((name) => !SCENARIOS.includes(name))
 if (unknown.length > 0) throw new Error(`Unknown scenario: ${unknown.join(', ')}. Available: ${SCENARIOS.join(', ')}`)
 const chosen = positionals.length > 0 ? positionals : SCENARIOS
 
-const IMAGE = 'localhost/web:1'
-const SERVER = { Cmd: ['sh', '-c', 'httpd -h /etc; trap exit TERM; sleep 100000 & wait'] }
-const PAGE = { name: 'etc/index.html', content: 'ok\n' }
-/** As large as the files of Redis. */
-const DATABASE_BYTES = 40_000_000
 const REGISTRY_PORT = 5_000
 const WAIT_MS_MAX = 300_000
 
@@ -63,25 +59,6 @@ async function measure(tool: string, rows: Record<string, Promise<unknown>>): Pr
       console.error(`${row}, ${tool}: ${seconds.toFixed(2)} s`)
     }),
   )
-}
-
-async function docker({ socketPath }: TestEngine, ...args: string[]): Promise<string> {
-  return (await promisify(execFile)('/usr/bin/docker', ['--host', `unix://${socketPath}`, ...args])).stdout.trim()
-}
-
-function composeFile(database: string, edition: number, image = IMAGE): string {
-  const environment = { EDITION: edition }
-  const healthcheck = { test: 'wget -q -O - 127.0.0.1', interval: '1s' }
-  const healthy = { condition: 'service_healthy' }
-  const stores = ['db', 'cache'].map((name) => [
-    name,
-    { image: database, environment, volumes: [`${name}:/data`], healthcheck },
-  ])
-  const apps = ['web', 'api', 'admin', 'worker', 'mailer', 'clock'].map((name) => [
-    name,
-    { image, environment, depends_on: { db: healthy, cache: healthy } },
-  ])
-  return JSON.stringify({ services: Object.fromEntries([...stores, ...apps]), volumes: { db: {}, cache: {} } })
 }
 
 await withCleanup(async (t) => {
@@ -156,7 +133,7 @@ await withCleanup(async (t) => {
     create: (count) =>
       service('create', '--name=web', `--replicas=${count}`, '--network=own', '--no-resolve-image', IMAGE),
   }
-  if (chosen.some((name) => name !== 'compose' && name !== 'pull')) {
+  if (chosen.some((name) => name !== 'pull')) {
     for (const engine of engines)
       await engine.load(await busyboxImage({ ...SERVER, Labels: { for: 'swarm' } }, [PAGE]), IMAGE)
     await docker(manager, 'swarm', 'init', `--advertise-addr=${first.address}`)
@@ -173,36 +150,6 @@ await withCleanup(async (t) => {
         () => docker(engine, 'ps', '--all', '--quiet'),
         (ids) => ids === '',
       )
-  }
-
-  /** Each round has a new project and a new database image, which the cluster has to receive. */
-  async function compose(round: number): Promise<void> {
-    const project = `shop${round}`
-    const database = `localhost/database:${round}`
-    const content = readFileSync(process.execPath).subarray(round, round + DATABASE_BYTES)
-    await user.load(await busyboxImage(SERVER, [PAGE, { name: 'etc/database', content }]), database)
-    mkdirSync(join(cwd, project))
-    const file = join(cwd, project, 'compose.yaml')
-    const steps = { 'First deploy': 1, 'Nothing changed': 1, 'One variable changed in every service': 2 }
-    const tools = [
-      [
-        'P2P Core',
-        () => p2p('deploy', file, '--grant', 'net', '--label', 'node=w1'),
-        () => p2p('remove', project, '--yes'),
-      ],
-      [
-        'Compose',
-        () => docker(user, 'compose', '--file', file, 'up', '--detach', '--wait'),
-        () => docker(user, 'compose', '--file', file, 'down'),
-      ],
-    ] as const
-    for (const [tool, up, down] of tools) {
-      for (const [row, edition] of Object.entries(steps)) {
-        writeFileSync(file, composeFile(database, edition))
-        await measure(tool, { [row]: up() })
-      }
-      await down()
-    }
   }
 
   /** Both sides pull images of which no engine and no node has a layer. Ours goes first, while the user's engine still lacks them. */
@@ -286,7 +233,6 @@ await withCleanup(async (t) => {
   }
   const scenarios = Object.entries({ start, kill, update, loss }).filter(([name]) => chosen.includes(name))
   for (let round = 1; round <= Number(flags.rounds); round++) {
-    if (chosen.includes('compose')) await compose(round)
     if (chosen.includes('pull')) await pull(round)
     await until(() => running.size === 0)
     for (const [name, scenario] of scenarios) {

@@ -32,6 +32,7 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   everyday: [NAMESPACES, SERVERS, 'bubblewrap', 'chromium', 'restic 0.14'],
   failover: [ETCD],
   'far-link': [NAMESPACES, 'delay line'],
+  'first-deploy': [...ENGINE, NAMESPACES, SERVERS, 'bubblewrap'],
   gateway: [SERVERS, 'caddy'],
   'gateway-failures': [],
   kills: [],

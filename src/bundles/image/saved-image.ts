@@ -84,7 +84,7 @@ export class SavedArchive {
         }
         const file = join(this.#directory, String(this.#files.size))
         this.#files.set(name, file)
-        await pipeline(entry, createWriteStream(file, { mode: 0o600 }))
+        await pipeline(entry, createWriteStream(file, { mode: 0o600, highWaterMark: BLOCK_BYTES }))
       }
     }
 

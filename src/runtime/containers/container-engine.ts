@@ -210,7 +210,8 @@ export class ContainerEngine implements Component {
   /** Removes this node's unused networks, and its images except those of the wanted bundles. @throws {EngineError} */
   async keepOnly(required: () => ReadonlySet<string>): Promise<void> {
     await this.ready()
-    await this.images.keepOnly(required)
+    // An engine is slow to list its images, and starts wait behind that.
+    if (this.images.mayHaveOthers(required())) await this.images.keepOnly(required)
     await this.networks.removeUnused()
   }
 

@@ -7,6 +7,8 @@ import { type EngineClient, EngineError, ignoreStatuses } from './engine-client.
 /** An engine reads the whole archive first, and then unpacks it without reporting progress. */
 const SILENCE_MS_MAX = 30 * MINUTE_MS
 const LOAD_ATTEMPTS_MAX = 5
+/** One start asks for its image three times, and the containerd image store is slow to describe one. A lookup is reused for this long. */
+const LOOKUP_REUSE_MS = 5_000
 const EMPTY_TAG = 'empty'
 const EMPTY_ARCHIVE_BYTES = 1_024
 /** The containerd image store reports this among its progress, as plain text or in a JSON string, and keeps the image. */
@@ -25,6 +27,10 @@ export class EngineImages {
   readonly #lookups = new Map<string, Promise<boolean>>()
   /** The image ID of each name in use. The containerd image store knows an image only by the digest of a manifest that it has made up. */
   readonly #ids = new Map<string, string>()
+  /** When the engine was last known to have each name. */
+  readonly #seenMs = new Map<string, number>()
+  /** The names in the engine's last list, and those that were created since. Undefined before the first list. */
+  #names: Set<string> | undefined
 
   constructor(clock: Clock, client: EngineClient, installation: string) {
     this.#clock = clock
@@ -44,15 +50,15 @@ export class EngineImages {
       throw new RpcError('P2P_SERVICE_LOAD_FAILED', message)
     }
     const tag = tagOf(image.bundle)
-    this.#ids.set(`${this.#repository}:${tag}`, image.id)
+    this.#ids.set(this.#nameOf(tag), image.id)
     return this.#ensure(tag, async (name) => {
       // Each service, and each change of its manifest, makes another bundle of the same image.
       const twins = [...this.#ids].flatMap(([other, id]) =>
         id === image.id && !this.#incomplete.has(other) ? other : [],
       )
       for (const twin of [...twins, image.id]) {
-        if (await this.#has(twin))
-          return this.#client.call('POST', `/images/${twin}/tag`, { query: { repo: this.#repository, tag } })
+        const tagging = this.#client.call('POST', `/images/${twin}/tag`, { query: { repo: this.#repository, tag } })
+        if (await tagging.then(() => true, ignoreStatuses(404))) return
       }
       for (let attempt = 1; ; attempt++) {
         try {
@@ -65,6 +71,18 @@ export class EngineImages {
     })
   }
 
+  /** Calls `request` with an image's name. If someone has removed the image since it was looked up, this loads it and calls again. */
+  async use<T>(image: ContainerImage, signal: AbortSignal, request: (name: string) => Promise<T>): Promise<T> {
+    const name = await this.ensure(image, signal)
+    try {
+      return await request(name)
+    } catch (error) {
+      ignoreStatuses(404)(error)
+      this.#seenMs.delete(name)
+      return request(await this.ensure(image, signal))
+    }
+  }
+
   #load(image: ContainerImage, name: string, signal: AbortSignal | undefined): Promise<void> {
     const late = (): Error =>
       new EngineError('The container engine stopped responding while it loaded the image. Restart it')
@@ -75,7 +93,7 @@ export class EngineImages {
           yield chunk
         }
       }
-      return this.#upload('/images/load', { query: { quiet: true }, archive: archive(), signal: limit })
+      return this.#upload(name, '/images/load', { query: { quiet: true }, archive: archive(), signal: limit })
     })
   }
 
@@ -85,7 +103,7 @@ export class EngineImages {
       yield new Uint8Array(EMPTY_ARCHIVE_BYTES)
     }
     return this.#ensure(EMPTY_TAG, (name) =>
-      this.#upload('/images/create', { query: { fromSrc: '-', repo: name }, archive: archive() }),
+      this.#upload(name, '/images/create', { query: { fromSrc: '-', repo: name }, archive: archive() }),
     )
   }
 
@@ -93,25 +111,47 @@ export class EngineImages {
   keepOnly(required: () => ReadonlySet<string>): Promise<void> {
     return this.#changes.run(async () => {
       const images = await this.#client.call<{ RepoTags: string[] | null }[]>('GET', '/images/json')
-      for (const name of new Set(images.flatMap(({ RepoTags }) => RepoTags ?? []))) {
-        const [repository, tag] = name.split(':')
-        if (repository !== this.#repository || tag === EMPTY_TAG || [...required()].map(tagOf).includes(tag ?? ''))
-          continue
+      const listed = images.flatMap(({ RepoTags }) => RepoTags ?? [])
+      this.#names = new Set(listed.filter((name) => name.startsWith(`${this.#repository}:`)))
+      for (const name of this.#names) {
+        if (this.#wantedNames(required()).has(name)) continue
         this.#ids.delete(name)
         await this.#remove(name).catch(ignoreStatuses(409))
       }
     })
   }
 
+  /** Whether {@link keepOnly} could remove anything, provided that only this object creates tags in its repository. */
+  mayHaveOthers(required: ReadonlySet<string>): boolean {
+    return !this.#names?.isSubsetOf(this.#wantedNames(required))
+  }
+
+  #wantedNames(required: ReadonlySet<string>): Set<string> {
+    return new Set([EMPTY_TAG, ...required].map((each) => this.#nameOf(each)))
+  }
+
+  #nameOf(bundle: string): string {
+    return `${this.#repository}:${tagOf(bundle)}`
+  }
+
   async #ensure(tag: string, create: (name: string) => Promise<void>): Promise<string> {
-    const name = `${this.#repository}:${tag}`
-    const isLoaded = async (): Promise<boolean> => (await this.#has(name)) && !this.#incomplete.has(name)
+    const name = this.#nameOf(tag)
+    // The users of the empty image do not go through `use`.
+    const seenMs = tag === EMPTY_TAG ? undefined : this.#seenMs.get(name)
+    if (seenMs !== undefined && this.#clock.nowMs() - seenMs < LOOKUP_REUSE_MS) return name
+
+    const isLoaded = async (): Promise<boolean> => {
+      if (!(await this.#has(name)) || this.#incomplete.has(name)) return false
+      this.#seenMs.set(name, this.#clock.nowMs())
+      return true
+    }
     const lookup = this.#lookups.get(name) ?? isLoaded().finally(() => this.#lookups.delete(name))
     this.#lookups.set(name, lookup)
     if (await lookup) return name
     return this.#changes.run(async () => {
       if (await isLoaded()) return name
       this.#incomplete.add(name)
+      this.#names?.add(name)
       try {
         await create(name)
       } catch (error) {
@@ -122,13 +162,16 @@ export class EngineImages {
         throw error
       }
       this.#incomplete.delete(name)
-      if (await this.#has(name)) return name
-      throw new EngineError("The container engine accepted the image but did not store it. Check the engine's log")
+      this.#seenMs.set(name, this.#clock.nowMs())
+      return name
     })
   }
 
-  #remove(name: string): Promise<undefined> {
-    return this.#client.call('DELETE', `/images/${name}`, { query: { noprune: true } }).catch(ignoreStatuses(404))
+  async #remove(name: string): Promise<void> {
+    this.#seenMs.delete(name)
+    await this.#client.call('DELETE', `/images/${name}`, { query: { noprune: true } }).catch(ignoreStatuses(404))
+    this.#seenMs.delete(name)
+    this.#names?.delete(name)
   }
 
   async #has(name: string): Promise<boolean> {
@@ -136,13 +179,15 @@ export class EngineImages {
   }
 
   /** Docker reports a failure in the body of a successful response. */
-  async #upload(path: string, request: Parameters<EngineClient['open']>[2]): Promise<void> {
+  async #upload(name: string, path: string, request: Parameters<EngineClient['open']>[2]): Promise<void> {
     const body = await this.#client.read(await this.#client.open('POST', path, request))
     const line = body.split('\n').find((each) => each.includes('"errorDetail"'))
     const reason = line
       ? (JSON.parse(line) as { errorDetail: { message: string } }).errorDetail.message
       : UNPACK_FAILED.exec(body)?.[1]
     if (reason !== undefined) throw new EngineError(`The container engine cannot load the image: ${reason}`)
+    if (!(await this.#has(name)))
+      throw new EngineError("The container engine accepted the image but did not store it. Check the engine's log")
   }
 }
 

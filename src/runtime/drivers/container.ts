@@ -140,7 +140,7 @@ export class Container {
     const { mode, nodeAddress, networks } = await this.#joinNetworks(oneOff, owner)
     this.#usesAt = usesPlaceOf(nodeAddress, isPodman)
     await this.#openUses(this.#usesAt)
-    await this.#trustDatabases(image)
+    await this.#trustDatabases(signal)
 
     const environment = this.#environment(oneOff)
     const bindings = this.#usesHostNetwork ? {} : this.#bindings(ports)
@@ -172,7 +172,9 @@ export class Container {
     if (firstNetwork) body['NetworkingConfig'] = { EndpointsConfig: { [firstNetwork.name]: firstNetwork.endpoint } }
 
     signal.throwIfAborted()
-    await this.#engine.client.call('POST', '/containers/create', { query: { name: this.name }, body })
+    await this.#engine.images.use(imageOf(spec), signal, () =>
+      this.#engine.client.call('POST', '/containers/create', { query: { name: this.name }, body }),
+    )
 
     for (const network of otherNetworks) await this.#connectTo(network)
     for (const volume of this.#volumes) await this.#verifyVolume(volume)
@@ -438,13 +440,12 @@ export class Container {
   }
 
   /** Prepares the certificates of the container's databases, unless its image names a file of its own. */
-  async #trustDatabases(image: string): Promise<void> {
+  async #trustDatabases(signal: AbortSignal): Promise<void> {
     const path = await writeTrustedCertificates(this.#engine.stateDirectory, this.#values.uses)
     if (path === undefined) return
 
-    const { Config } = await this.#engine.client.call<{ Config?: { Env?: string[] | null } }>(
-      'GET',
-      `/images/${image}/json`,
+    const { Config } = await this.#engine.images.use(imageOf(this.#runSpec.spec), signal, (image) =>
+      this.#engine.client.call<{ Config?: { Env?: string[] | null } }>('GET', `/images/${image}/json`),
     )
     if (!Config?.Env?.some((each) => each.startsWith(`${TRUST_VARIABLE}=`))) this.#certificates = path
   }

@@ -446,6 +446,19 @@ describe('containers', { skip: NO_ENGINE }, () => {
     assert.equal((await node.exec('ls /shared', { spec: node.specOf(second, {}) })).code, 0)
   })
 
+  test('removes an image that came after the last clean-up, and loads it again when it is needed', async (t) => {
+    const node = await start(t)
+    const later = await busyboxImage({}, [{ name: 'later' }])
+    await node.engine.keepOnly(() => new Set())
+    const name = await node.engine.images.ensure(later)
+    const isListed = (): boolean => engine.docker('images', '--format', '{{.Repository}}:{{.Tag}}').includes(name)
+
+    await node.engine.keepOnly(() => new Set())
+    assert.equal(isListed(), false)
+    await node.engine.images.ensure(later)
+    assert.equal(isListed(), true)
+  })
+
   test('moves, exports and imports a volume that the node cannot read', async (t) => {
     const from = await start(t)
     const to = await start(t)

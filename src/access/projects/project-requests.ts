@@ -96,7 +96,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
     return previews().confine({ ...body, ...rightsOf(project, rights, body.preview) })
   }
 
-  async function planned(request: ProjectRequest, rights: Rights) {
+  async function planned(request: ProjectRequest, rights: Rights, options?: { isShown: boolean }) {
     const limits = limitsOf(request.rights)
     const permit = new Permit(
       limits && {
@@ -109,7 +109,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
       },
     )
     const hostNeeds = hostPlanNeeds({ needs, admin: gatewayAdmin(), rights, permit })
-    const plan = await projects().plan(request)
+    const plan = await projects().plan(request, options)
     if (request.kind === 'update') return { plan, steps: NO_HOST_STEPS, request }
     return { ...(await planHosts(hostNeeds, request, plan)), request }
   }
@@ -155,7 +155,7 @@ export function projectRequests(needs: ProjectRequestNeeds) {
         { project, proposal: id },
       )
     }
-    const { plan, steps, request } = await planned(sent, rights)
+    const { plan, steps, request } = await planned(sent, rights, { isShown: false })
     requireAccepted(plan, sent.rollback ? 'rolled back' : 'deployed')
     const status = await projects().deploy(request, steps, by)
     if ('deploy' in change && change.deploy.prune && plan.unlisted.length > 0)

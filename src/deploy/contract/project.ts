@@ -141,8 +141,11 @@ export interface Projects {
   releaseCommandRequest(choice: Pick<RollbackChoice, 'project' | 'rights'> & { isForAll: boolean }): ProjectRequest
   /** Says what routing a host to one of its services would change, or without a service, removing the host. */
   compareHost(project: string, host: string, service: string | undefined): ComparisonRow[]
-  /** Plans each service as if the secrets were set and the services before it were deployed. Changes nothing. */
-  plan(request: ProjectRequest): Promise<ProjectPlan>
+  /**
+   * Plans each service as if the secrets were set and the services before it were deployed. Changes nothing.
+   * @param options.isShown false if nobody reads the warnings, which may then rest on the nodes' last reports
+   */
+  plan(request: ProjectRequest, options?: { isShown?: boolean }): Promise<ProjectPlan>
   /**
    * Starts the deploy. The status has its operation, unless nothing has to change.
    * @throws {DeployError} P2P_DEPLOY_REFUSED with the plan's refusals; P2P_DEPLOY_BUSY

@@ -86,8 +86,9 @@ export class ClusterUnusedData implements UnusedDataAdmin {
   /**
    * Asks the nodes of some services what those have written outside their volumes, because a report may be a minute old.
    * Never rejects: if a node does not answer, its last report stands.
+   * @returns whether any node was asked
    */
-  async refreshWritten(services: readonly string[]): Promise<void> {
+  async refreshWritten(services: readonly string[]): Promise<boolean> {
     const { state, reconciler } = this.#needs
     const watched = services.flatMap((service) => state.plan(service) ?? []).filter(mayWriteOutsideVolumes)
     const nodeIds = new Set(watched.flatMap(({ nodes }) => nodes.map(({ nodeId }) => nodeId)))
@@ -96,6 +97,7 @@ export class ClusterUnusedData implements UnusedDataAdmin {
       reconciler.setWritten(nodeId, z.array(WRITTEN_DATA).parse(answer))
     }
     await Promise.allSettled([...nodeIds].map(refresh))
+    return nodeIds.size > 0
   }
 
   /** @param isMeasured chooses the directories in use whose size is needed */

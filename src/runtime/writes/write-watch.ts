@@ -85,6 +85,8 @@ export class WriteWatch implements Component {
   readonly #running = new Set<WatchedRun>()
   readonly #ending = new Map<WatchedRun, Ending>()
   readonly #scans = new SerialQueue()
+  /** The runs for the next scan. A scan may start a container, so those that wait together share one. */
+  readonly #unscanned = new Set<WatchedRun>()
   readonly #copying = new SerialQueue()
   /** Each run has its own queue, because it waits for its record before it starts. */
   readonly #records = new Map<WatchedRun, SerialQueue>()
@@ -200,9 +202,14 @@ export class WriteWatch implements Component {
   }
 
   /** Updates what is known of running instances. Never rejects. */
-  scan(runs: readonly WatchedRun[] = [...this.#running]): Promise<void> {
-    return this.#scans.run(async () => {
+  scan(requested: Iterable<WatchedRun> = this.#running): Promise<void> {
+    for (const run of requested) this.#unscanned.add(run)
+
+    return this.#scans.runMerged(async () => {
       const { clock } = this.#needs
+      const runs = [...this.#unscanned]
+      this.#unscanned.clear()
+
       const examination = { entriesMax: SCAN_ENTRIES_MAX }
       const found = await this.#sources.examineLayers(runs, examination, this.#signal())
 

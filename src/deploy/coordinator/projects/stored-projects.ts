@@ -20,6 +20,7 @@ import {
 } from '../../contract/project.ts'
 import { deploymentOf } from '../../plan/index.ts'
 import { isWaitedFor } from '../operations/operation-runner.ts'
+import { endsInstances } from '../written/reported-data.ts'
 import { actorOf, busyError } from '../operations/operation-text.ts'
 import { type PlannedStep, REPLACEABLE, type StoredOperation } from '../operations/operation.ts'
 import { rolloutStatus } from '../service-status.ts'
@@ -223,9 +224,16 @@ export class StoredProjects implements Projects {
     return this.#needs.partialChanges.compareHost(project, host, service)
   }
 
-  async plan(request: ProjectRequest): Promise<ProjectPlan> {
-    await this.#needs.unusedData.refreshWritten(servicesOf(request.project, this.#needs.state.plans()))
-    const { plan, plans } = await planProject(this.#needs, withDatabaseSecrets(this.#needs, request))
+  async plan(request: ProjectRequest, { isShown = true } = {}): Promise<ProjectPlan> {
+    const planNow = () => planProject(this.#needs, withDatabaseSecrets(this.#needs, request))
+    const first = await planNow()
+
+    // A node starts a container to look for written files, which matter only for the warnings about instances that end.
+    const kept = first.plan.services.filter(({ nodes }) => !nodes.some(endsInstances)).map(({ service }) => service)
+    const ending = servicesOf(request.project, this.#needs.state.plans()).filter((service) => !kept.includes(service))
+    const isRefreshed = isShown && (await this.#needs.unusedData.refreshWritten(ending))
+
+    const { plan, plans } = isRefreshed ? await planNow() : first
     return { ...plan, services: await this.#needs.reviewPlan(plan.services, plans) }
   }
 

@@ -30,12 +30,16 @@ export function reportedOutsideData(
   return found.sort(byValue)
 }
 
+export function endsInstances({ from, to, replaces }: DeployPlan['nodes'][number]): boolean {
+  return replaces || to < from
+}
+
 /** Warns, before a change, of the data of the instances that it would end. */
 export function plannedLossWarnings(
   reports: Reports,
   { service, nodes }: Pick<DeployPlan, 'service' | 'nodes'>,
 ): string[] {
-  const ending = nodes.filter(({ from, to, replaces }) => replaces || to < from).map(({ nodeId }) => nodeId)
+  const ending = nodes.filter(endsInstances).map(({ nodeId }) => nodeId)
   const running = reportedOutsideData(reports, service).filter(
     ({ nodeId, endedMs }) => endedMs === undefined && ending.includes(nodeId),
   )

@@ -83,6 +83,20 @@ test('a plan names the data that it would reset, even if no node has reported it
   assert.match(silent?.reason ?? '', /offline\. It last had the only copy of files that shop-web wrote/)
 })
 
+test('a plan asks for the data of only those services whose instances it would end', async (t) => {
+  const file = { web: CONTAINER, worker: CONTAINER }
+  const { plan } = await deployed(t, file)
+  const refreshes = t.mock.method(ClusterUnusedData.prototype, 'refreshWritten')
+
+  await plan(file)
+  await plan({ ...file, web: { ...CONTAINER, volumes: ['data'] } })
+  await plan({ web: CONTAINER }, PRUNE)
+  assert.deepEqual(
+    refreshes.mock.calls.map((call) => call.arguments[0]),
+    [[], ['shop-web'], ['shop-worker']],
+  )
+})
+
 test('the steps for a database beside the code put it into a volume', async (t) => {
   const { shop, write, keep, fills } = await deployed(t, { web: {} })
   write(JSON_FILE, { endedMs: 1 })
@@ -104,7 +118,7 @@ test('the steps for a database beside the code put it into a volume', async (t) 
 test('a drain names the data that it sets aside', async (t) => {
   const { shop, cluster, write, plan } = await deployed(t, { web: CONTAINER })
   write(JSON_FILE)
-  await plan({ web: CONTAINER })
+  await plan({ web: { ...CONTAINER, volumes: ['data'] } })
   await cluster.startWorker('w2')
 
   const { id } = await cluster.awaited(shop.leader.operations.drain('w1', 'ada'))

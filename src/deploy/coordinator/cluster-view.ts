@@ -96,9 +96,11 @@ export class ClusterView {
     for (const { record } of this.#needs.membership.members().filter(isOnline)) {
       const healths = new Map(record.services.map(({ name, health }) => [name, health]))
       // A report arrives before the gossip record that says the same.
-      for (const assignment of this.#reportOf(record.nodeId)?.assignments ?? [])
-        if (healths.get(assignment.service) === 'starting' && healthyCount(assignment, undefined) > 0)
-          healths.set(assignment.service, 'healthy')
+      for (const assignment of this.#reportOf(record.nodeId)?.assignments ?? []) {
+        const health = healths.get(assignment.service)
+        const isChanging = health === 'starting' || health === 'stopping'
+        if (isChanging && healthyCount(assignment, undefined) > 0) healths.set(assignment.service, 'healthy')
+      }
       for (const [name, health] of healths) {
         if (health !== 'healthy' && health !== 'failing') continue
         const { running, healthy } = up.get(name) ?? { running: 0, healthy: 0 }

@@ -16,6 +16,8 @@ export interface RolloutNode {
   isAway: boolean
   /** Whether the node's instances of the new generation have been healthy at least once. */
   wasHealthy: boolean
+  /** Set if the node already ran all the instances that it needs, so that there is nothing new to watch. */
+  isUnchanged?: true
   /** Restarts that do not fail the rollout: those before it, and those that the manifest allows. */
   restartsBefore: number
   /** How long the node has been waiting to become healthy since it received the generation and the artifact. */

@@ -302,7 +302,7 @@ class Step {
     switch (health.kind) {
       case 'good':
         node.wasHealthy = true
-        node.state = node.healthyForMs >= this.#healthyMs() && !this.#awaitsPages(node) ? 'done' : 'watching'
+        node.state = node.healthyForMs >= this.#healthyMs(node) && !this.#awaitsPages(node) ? 'done' : 'watching'
         if (this.#awaitsPages(node)) node.reason = 'checking its pages'
         return undefined
       case 'fetching':
@@ -320,6 +320,7 @@ class Step {
         break
     }
     node.state = 'starting'
+    delete node.isUnchanged
     if (node.pendingMs < deadlineMs) return undefined
     // A longer deadline would not help an instance that started in time but fails its health check.
     const reason = health.reason ?? node.startReason
@@ -481,7 +482,12 @@ class Step {
     node.fetchingMs = 0
     delete node.fetchedBytes
     node.healthyForMs = 0
-    node.restartsBefore = restartCount(this.#input.report(node.nodeId), this.#rollout.toProcess)
+
+    const report = this.#input.report(node.nodeId)
+    const { toProcess } = this.#rollout
+    const isComplete = healthyCount(report, toProcess) >= (this.#input.target.get(node.nodeId) ?? 0)
+    node.restartsBefore = restartCount(report, toProcess)
+    if (this.#isInPlace && isComplete) node.isUnchanged = true
   }
 
   /**
@@ -507,7 +513,9 @@ class Step {
     return update.kind === 'all-at-once' || from === undefined || stopFirst !== undefined || this.#isInPlace
   }
 
-  #healthyMs(): number {
+  #healthyMs({ isUnchanged }: RolloutNode): number {
+    if (isUnchanged) return 0
+
     const { update, healthyMs, hasCanaryPassed } = this.#rollout
     const isWatched = update.kind === 'canary' && !hasCanaryPassed && !this.#isAtOnce
     return isWatched ? Math.max(healthyMs, update.watchMs) : healthyMs
@@ -562,7 +570,7 @@ class Step {
         (!node.isTouched && node.pendingMs === 0)
       )
         continue
-      if (node.state === 'watching') dueMs.push(this.#healthyMs() - node.healthyForMs)
+      if (node.state === 'watching') dueMs.push(this.#healthyMs(node) - node.healthyForMs)
       else if (node.state === 'fetching' || node.isStopping) dueMs.push(FETCH_MS_MAX - node.fetchingMs)
       else if (node.state !== 'done' && node.state !== 'returned')
         dueMs.push((deadlineMs - node.pendingMs) * this.#input.slowdown)

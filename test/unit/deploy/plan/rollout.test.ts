@@ -336,6 +336,17 @@ test('applies a change that needs no restart to all nodes at once, without inter
   assert.equal(cluster.counts, 'n1:2 n2:2')
 })
 
+test('watches only the nodes that start an instance when the count changes', () => {
+  const cluster = running(2)
+  cluster.change(second(3, { processGeneration: 1 }))
+  assert.equal(cluster.run(2).counts, 'n1:2 n2:1')
+  assert.equal(cluster.states, 'n1:watching n2:done')
+  assert.equal(cluster.run(5).plan.rollout.state, 'succeeded')
+
+  cluster.change(deployment({ generation: 3, count: 2, processGeneration: 1 }))
+  assert.equal(cluster.run(1).plan.rollout.state, 'succeeded')
+})
+
 test('supersedes a rollout in progress and rolls back to the last known good version', () => {
   const cluster = running(3)
   cluster.change(second(3))

@@ -18,7 +18,7 @@ from ._errors import CallError, ServiceError, StepError, describe_error, members
 from ._link import Call, Link, Message
 from ._step_loop import OpenStep, StepLoop
 from ._task import RunningTask, TaskStep
-from ._threads import OWN_THREADS, run_in_thread
+from ._threads import CURRENT_WAITER, OWN_THREADS, run_in_thread
 from ._values import BadValue, to_json
 
 SECONDS_MAX = 366 * 24 * 60 * 60
@@ -47,6 +47,8 @@ class Attempt(RunningTask):
         #: The exceptions that steps have raised in the method, with the steps' numbers.
         self._raised: list[tuple[BaseException, int]] = []
         self._is_over = False
+        #: The number of `run_async` calls that the method is waiting for.
+        self._thread_awaits = 0
 
     @property
     def id(self) -> str:
@@ -58,6 +60,7 @@ class Attempt(RunningTask):
                 function.close()
             await self._refuse(f'Step "{name}" needs a function to run. Write lambda: work(), and not work()')
 
+        await self._until_resumed()
         with self._reach("step", name) as step:
             answer = await step.answer
             if "stepId" not in answer:
@@ -91,21 +94,27 @@ class Attempt(RunningTask):
             return _converted(await method(), "result")
         except Exception as error:
             # The node knows whether that step would fail again.
-            members = members_of(error)
-            numbers = [number for raised, number in self._raised if raised is members[0]]
-            if numbers:
-                return {"failedStep": numbers[-1]}
+            if number := self._step_of(error):
+                return {"failedStep": number}
             raise
         finally:
             await self._finish()
 
     async def run_function(self, function: Callable[[], Any]) -> Any:
         """A thread that returns after the attempt's timeout has still done its work."""
-        if inspect.iscoroutinefunction(function):
-            return await function()
+        try:
+            if inspect.iscoroutinefunction(function):
+                return await function()
 
-        done, _ = await run_in_thread(OWN_THREADS.submit, functools.partial(self._run_plain, function))
-        return await _awaited(done.result())
+            done, _ = await run_in_thread(OWN_THREADS.submit, functools.partial(self._run_plain, function))
+            return await _awaited(done.result())
+        except Exception as error:
+            # Other branches may go on while `around_call` cleans up.
+            if number := self._step_of(error):
+                self._send({"action": "uncaught", "number": number})
+            raise
+        finally:
+            self._resume()
 
     def extend_timeout(self) -> None:
         self._send({"action": "item"})
@@ -131,7 +140,39 @@ class Attempt(RunningTask):
 
     def _run_plain(self, method: Callable[[], Any]) -> Any:
         self._thread = threading.get_ident()
+        if waiter := CURRENT_WAITER.get():
+            waiter.around = self._awaited_by_thread
         return method()
+
+    @contextlib.contextmanager
+    def _awaited_by_thread(self) -> Iterator[None]:
+        """Pauses the other branches after a step's failure, until it is known whether the thread catches it."""
+        self._resume()
+        self._thread_awaits += 1
+        try:
+            yield
+        except Exception as error:
+            if self._thread_awaits == 1 and self._step_of(error):
+                self._step_loop().pause = asyncio.Event()
+            raise
+        finally:
+            self._thread_awaits -= 1
+
+    async def _until_resumed(self) -> None:
+        if asyncio.get_running_loop() is not self._host:
+            # The thread has gone on in an event loop of its own.
+            self._host.call_soon_threadsafe(self._resume)
+        elif pause := self._step_loop().pause:
+            await pause.wait()
+
+    def _resume(self) -> None:
+        if loop := self._loops.get(self._host):
+            loop.resume()
+
+    def _step_of(self, error: Exception) -> int | None:
+        """Returns the number of the step that has raised this error."""
+        first = members_of(error)[0]
+        return next((number for raised, number in reversed(self._raised) if raised is first), None)
 
     @contextlib.contextmanager
     def _reach(self, kind: str, name: Any, milliseconds: float | None = None) -> Iterator[OpenStep]:
@@ -170,6 +211,7 @@ class Attempt(RunningTask):
         return self._loops[events]
 
     async def _wait(self, kind: str, name: str, milliseconds: float | None) -> Any:
+        await self._until_resumed()
         with self._reach(kind, name, milliseconds) as step:
             return await self._outcome(step, await step.answer)
 

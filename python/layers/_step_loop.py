@@ -52,6 +52,8 @@ class StepLoop:
         self._reached: list[Message] = []
         self._turns: collections.deque[tuple[asyncio.Future[None], bool]] = collections.deque()
         self._iterations_left = 0
+        #: Set while no step may begin, and no outcome is delivered.
+        self.pause: asyncio.Event | None = None
 
     def schedule(self, callback: Callable[..., None], *arguments: Any) -> None:
         # The loop of `asyncio.run` may have closed.
@@ -87,6 +89,12 @@ class StepLoop:
             self.events.call_soon(self._count_down)
         self._iterations_left = SETTLE_ITERATIONS
 
+    def resume(self) -> None:
+        if self.pause:
+            self.pause.set()
+            self.pause = None
+            self.settle()
+
     def _flush(self) -> None:
         if self._reached:
             steps, self._reached = self._reached, []
@@ -101,6 +109,9 @@ class StepLoop:
             self._advance()
 
     def _advance(self) -> None:
+        if self.pause:
+            return
+
         while self._turns and self._turns[0][0].cancelled():
             self._turns.popleft()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import contextvars
 import dataclasses
 import inspect
@@ -28,6 +29,8 @@ class Waiter:
 
     task: asyncio.Task[Any] | None = None
     is_cancel_pending: bool = False
+    #: Entered on the event loop for each `run_async`.
+    around: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
 
     def cancel(self) -> None:
         self.is_cancel_pending = not (self.task and self.task.cancel())
@@ -132,7 +135,8 @@ async def _await_for_thread(awaitable: Awaitable[Value]) -> Value:
     waiter.task = asyncio.current_task()
     if waiter.is_cancel_pending:
         waiter.cancel()
-    return await awaitable
+    with waiter.around():
+        return await awaitable
 
 
 async def run_in_thread(

@@ -60,6 +60,15 @@ async def race(self):
   await slow
   await task.sleep("replay", 0.01)
   return [quick in done, slow in done]
+@service_method(retry={"attempts": 2, "delays": [0]})
+def slow_to_unwind(self):
+  task = current_task()
+  async def beside():
+    await task.step("first", lambda: time.sleep(0.1))
+    return await task.step("second", lambda: 2)
+  async def both(): return await asyncio.gather(task.step("flaky", lambda: 1 / (task.attempt - 1)), beside())
+  try: return run_async(both())
+  finally: time.sleep(0.5)
 @service_method
 async def again(self):
   task, ids = current_task(), []
@@ -171,6 +180,10 @@ test('Python services run tasks', { skip }, async (t) => {
   await t.test('a race keeps its winner, and a failed step can be repeated', async () => {
     assert.deepEqual(await result(await queue('race')), [true, false])
     assert.deepEqual(await result(await queue('again')), [1, 1, 7, 1])
+  })
+
+  await t.test('a failure that a thread does not catch is retried, although another branch could go on', async () => {
+    assert.deepEqual(await result(await queue('slow_to_unwind')), [1, 2])
   })
 
   await t.test('a mistake ends the task at once, even if it is caught', async () => {

@@ -64,6 +64,7 @@ export class PythonAttempt {
 
   async #handle(message: TaskMessage): Promise<void> {
     if (message.action === 'progress') return this.#needs.task.progress(message.value)
+    if (message.action === 'uncaught') return this.#needs.task.uncaught(this.#errors.get(message.number))
     if (message.action === 'item') return this.#extendTimeout()
     if (message.action === 'blocked')
       return this.#block(message.numbers.every((number) => this.#open.has(number)) ? message.numbers : undefined)

@@ -63,6 +63,7 @@ const TASK_MESSAGE = z.discriminatedUnion('action', [
   OF_ATTEMPT.extend({ action: z.literal('reach'), steps: z.array(REACHED_STEP) }),
   OF_ATTEMPT.extend({ action: z.literal('end'), number: z.int(), ...STEP_OUTCOME.shape }),
   OF_ATTEMPT.extend({ action: z.literal('blocked'), numbers: z.array(z.int()) }),
+  OF_ATTEMPT.extend({ action: z.literal('uncaught'), number: z.int() }),
   OF_ATTEMPT.extend({ action: z.literal('item') }),
   OF_ATTEMPT.extend({ action: z.literal('progress'), value: z.unknown() }),
 ])

@@ -225,11 +225,17 @@ class Host:
 
     async def _call(self, request: Message) -> Message:
         method = self._methods[request["method"]]
-        call = self._running[request["id"]][1]
-        incoming = IncomingCall(method.name, method.read_params(request["params"]), call)
+        params = method.read_params(request["params"])
         # An attribute of the service, such as `status`, may hide a method of the same name.
-        function = _bind(method.definition.__get__(self._service, self._class), incoming.params)
+        bound = method.definition.__get__(self._service, self._class)
 
+        # Most calls need no thread, and nothing around them.
+        is_surrounded = has_around_call(self._class) or _django.has_django()
+        if method.is_async and not (is_surrounded or method.is_stream or "task" in request):
+            return {"value": method.write_result(await bound(**params))}
+
+        incoming = IncomingCall(method.name, params, self._running[request["id"]][1])
+        function = _bind(bound, params)
         if "task" in request:
             return {"value": await self._attempt(request["task"], method, incoming, function)}
         if method.is_stream:

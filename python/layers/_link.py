@@ -34,9 +34,9 @@ WRITE_WAIT_SECONDS = 1
 LONG_NUMBER = re.compile(r"[:,\[]-?\d{16}")
 
 _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, check_circular=False, allow_nan=False).encode
-_decode = json.JSONDecoder().decode
+_decode = json.JSONDecoder().raw_decode
 # The node writes large floats without a fraction, and their last digits are not exact.
-_decode_long = json.JSONDecoder(parse_int=lambda it: int(it) if abs(int(it)) <= INTEGER_MAX else float(it)).decode
+_decode_long = json.JSONDecoder(parse_int=lambda it: int(it) if abs(int(it)) <= INTEGER_MAX else float(it)).raw_decode
 
 
 @dataclasses.dataclass
@@ -151,7 +151,7 @@ class Link:
                 return
             text = received[HEADER.size : end].decode()
             del received[:end]
-            yield _decode_long(text) if LONG_NUMBER.search(text) else _decode(text)
+            yield (_decode_long if LONG_NUMBER.search(text) else _decode)(text)[0]
 
     def _write_frames(self) -> None:
         self._is_writing = True

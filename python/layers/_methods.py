@@ -21,6 +21,7 @@ class Method:
         self.definition = inspect.getattr_static(cls, name)
         self._options = function._service_method
         self._function = inspect.unwrap(function)
+        self.is_async = inspect.iscoroutinefunction(function)
         self.is_async_stream = any(map(inspect.isasyncgenfunction, (function, self._function)))
         self.is_stream = self.is_async_stream or inspect.isgeneratorfunction(self._function)
         if self._options.get("cacheTtlMs") and has_around_call(cls):

@@ -32,6 +32,8 @@ class Shape(NamedTuple):
     schema: Schema
     #: Builds the Python value from a JSON value. Raises `BadValue`.
     read: Callable[[Any], Any]
+    #: A type whose values `read` returns unchanged, so that a container need not call it for them.
+    plain: type | None = None
 
 
 class Field(NamedTuple):
@@ -118,7 +120,7 @@ class Shapes:
             for key, item in _expect(dict, value).items():
                 shape = shapes.get(key, other)
                 if shape:
-                    members[key] = _read_member(key, shape, item)
+                    members[key] = item if type(item) is shape.plain else _read_member(key, shape, item)
                 elif self._is_closed:
                     raise BadValue(f"has the unknown key {key}")
             for key in required:
@@ -178,7 +180,8 @@ class Shapes:
         item = self.of(hint)
 
         def read(value: Any) -> Any:
-            return _attempt(build, [_read_member(at, item, it) for at, it in enumerate(_expect(list, value))])
+            items = enumerate(_expect(list, value))
+            return _attempt(build, [it if type(it) is item.plain else _read_member(at, item, it) for at, it in items])
 
         return Shape({"type": "array", "items": item.schema}, read)
 
@@ -417,7 +420,7 @@ def _read_member(key: str | int, shape: Shape, value: Any) -> Any:
 
 
 def _plain(kind: type, **keywords: Any) -> Shape:
-    return Shape({"type": JSON_TYPES[kind], **keywords}, lambda value: _expect(kind, value))
+    return Shape({"type": JSON_TYPES[kind], **keywords}, lambda value: _expect(kind, value), kind)
 
 
 def _text(parse: Callable[[str], Any], example: str, **keywords: str) -> Shape:
@@ -451,7 +454,9 @@ SCALARS: dict[type, Shape] = {
     bool: _plain(bool),
     type(None): _plain(type(None)),
     int: _plain(int, minimum=-INTEGER_MAX, maximum=INTEGER_MAX),
-    float: Shape({"type": "number"}, lambda value: float(value) if type(value) is int else _expect(float, value)),
+    float: Shape(
+        {"type": "number"}, lambda value: float(value) if type(value) is int else _expect(float, value), float
+    ),
     datetime.datetime: _text(
         _moment(datetime.datetime, f"{DATE}T{TIME}"),
         "a date and time such as 2030-01-31T12:00:00Z, precise to at most a microsecond",

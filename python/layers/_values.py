@@ -16,6 +16,7 @@ from typing import Any
 INTEGER_MAX = 2**53 - 1
 DEPTH_MAX = 64
 PATH_KEYS_MAX = 12
+DATACLASSES_MAX = 1024
 TOO_DEEP = f"is nested more than {DEPTH_MAX} levels deep. Send a flat list, with IDs for the parents"
 
 #: By the name of a value's class or of one of its bases, so that NumPy and pandas need not be imported.
@@ -35,6 +36,9 @@ REMEDIES = {
     "timedelta": "Use value.total_seconds()",
     "timedelta64": 'Use value / numpy.timedelta64(1, "s")',
 }
+
+#: The dataclasses that have been converted. Recognising one costs more than converting it.
+_field_names: dict[type, list[str]] = {}
 
 
 class BadValue(ValueError):
@@ -92,6 +96,8 @@ def _convert(value: Any, depth: int) -> Any:
     kind = type(value)
     if kind is str or kind is bool or value is None:
         return value
+    if (kind is int or kind is float) and -INTEGER_MAX <= value <= INTEGER_MAX:
+        return value
     if kind is int or kind is float:
         return _checked_number(value)
     if depth > DEPTH_MAX:
@@ -100,6 +106,8 @@ def _convert(value: Any, depth: int) -> Any:
         return _object_of(value, value, depth)
     if kind is list:
         return _array_of(value, depth)
+    if kind in _field_names:
+        return _fields_of(value, _field_names[kind], depth)
 
     if isinstance(value, enum.Enum):
         return _convert(value.value, depth + 1)
@@ -118,7 +126,10 @@ def _convert(value: Any, depth: int) -> Any:
     if hasattr(kind, "model_dump"):
         return _convert(_dump_of(value), depth)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return _object_of(value, {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}, depth)
+        names = [field.name for field in dataclasses.fields(value)]
+        if len(_field_names) < DATACLASSES_MAX:
+            _field_names[kind] = names
+        return _fields_of(value, names, depth)
 
     scalar = _python_scalar(value)
     if scalar is not value:
@@ -194,6 +205,10 @@ def _object_of(source: Any, value: Mapping[Any, Any], depth: int) -> dict[str, A
             _locate(error, source, name)
             raise
     return members
+
+
+def _fields_of(value: Any, names: list[str], depth: int) -> dict[str, Any]:
+    return _object_of(value, {name: getattr(value, name) for name in names}, depth)
 
 
 def _name_of(key: Any) -> str:

@@ -55,15 +55,19 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await page.getByRole('link', { name: 'shop_volumes' }).click()
 
   const dialog = page.getByRole('dialog')
+  const restores = page.getByRole('button', { name: 'Restore…' })
+  // A new schedule makes its first backup by itself.
+  await restores.waitFor()
   await page.getByRole('button', { name: 'Back up now' }).click()
   await dialog.getByRole('button', { name: 'Back up now' }).click()
+  await restores.nth(1).waitFor()
   await page.getByRole('status').getByText('Backup succeeded').waitFor()
   await eventually(
     () => inside('echo second >"$UPLOADS/note"; cat "$UPLOADS/note"').catch(String),
     (text) => text === 'second\n',
   )
 
-  await page.getByRole('button', { name: 'Restore…' }).click()
+  await restores.first().click()
   await dialog.getByText('shop-web, shop-worker are stopped meanwhile').waitFor()
   await dialog
     .getByRole('row', { name: /^Data of / })
@@ -94,7 +98,7 @@ test('the dashboard operates a project, and backs up and restores its volume', {
   await page.getByRole('row', { name: /^shop-web .* w1 1.0.0 .*[KM]i?B$/ }).waitFor()
   await openTab(page, 'Data')
   await inside('echo third >"$UPLOADS/note"')
-  await page.getByRole('button', { name: 'Restore…' }).click()
+  await restores.first().click()
   await dialog.getByText(/The changes of the last .* are lost in shop_volumes/).waitFor()
   await dialog.getByRole('group', { name: 'Taken back' }).waitFor()
   await dialog.getByRole('button', { name: 'Replace the data' }).click()

@@ -157,7 +157,7 @@ test('a request can be followed', async (t) => {
     assert.deepEqual(outline(await getJson<Trace>(own, `/api/traces/${failedId}`)).sort(), failedOutline)
     assert.match(await answer(other, ['GET', `/api/traces/${failedId}`]), /^404 .*P2P_SERVICE_TRACE_NOT_FOUND/)
     for (const query of ['', '?service=shop-stock']) {
-      assert.deepEqual(await getJson(other, `/api/traces${query}`), { traces: [] })
+      assert.deepEqual(await getJson(other, `/api/traces${query}`), { traces: [], has_more: false })
       assert.deepEqual(await getJson(other, `/api/flows${query}`), { flows: [], notes: [] })
     }
   })

@@ -122,21 +122,16 @@ test('PostgreSQL in containers', { skip: NO_ENGINE || (missing && `needs ${missi
     )
     const failed = assert.rejects(run('backups', 'run', 'shop'), /SIGKILL/)
     await inside('shop', 'until [ -f /tmp/begun ]; do sleep 1; done')
-    const isDumping = (pid: number) =>
-      readFile(`/proc/${pid}/cmdline`, 'utf8').then(
-        (line) => /^\S*restic\0.*--stdin\0/.test(line),
+    const processes = await familyOf(cluster.nodes['coordinator-1']?.pid as number)
+    const isRestic = (pid: number) =>
+      readFile(`/proc/${pid}/comm`, 'utf8').then(
+        (name) => name === 'restic\n',
         () => false,
       )
-    const killDumps = async () => {
-      const processes = await familyOf(cluster.nodes['coordinator-1']?.pid as number)
-      for (const pid of processes) if (await isDumping(pid)) process.kill(pid, 'SIGKILL')
-    }
-
-    // The new schedule may begin a first backup of its own, which the requested one waits for.
-    let hasEnded = false
-    const ended = failed.finally(() => (hasEnded = true))
-    await Promise.all([ended, eventually(killDumps, () => hasEnded)])
+    for (const pid of processes) if (await isRestic(pid)) process.kill(pid, 'SIGKILL')
+    await failed
     assert.equal(await inside('shop', 'psql -qAtc "table witness" -c "drop table witness"'), '1\n')
+    await run('backups', 'unset', 'shop')
     await run('backups', 'set', 'shop', '--to', 'node:coordinator-1', '--no-continuous', '--cron', '0 0 29 2 *')
     await run('backups', 'run', 'shop')
   })

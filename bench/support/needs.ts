@@ -62,6 +62,6 @@ export const NEEDS: Readonly<Record<string, readonly string[]>> = {
   uses: [SERVERS],
   'volume-deploys': ['bubblewrap'],
   workflows: [SERVERS],
-  workspace: ['gitea for repositories', 'git-lfs for repositories', 'openssl', 'bubblewrap'],
+  workspace: ['gitea for repositories', 'git-lfs for repositories', 'openssl', 'bubblewrap', 'restic 0.14'],
   'write-watch': ENGINE,
 }

@@ -41,7 +41,7 @@ export interface UseListeners {
    * @throws {RpcError} P2P_SERVICE_START_FAILED if no port can be bound
    */
   open(service: string, uses: Uses, options?: ListenerOptions): Promise<{ addresses: UseAddresses; release(): void }>
-  /** Returns the certificate with which a database's server stands in for the listeners, if apps can be redirected to it. */
+  /** Returns the listeners' certificate, for a database's server to present if apps can be redirected to it. */
   serverIdentity?(): Promise<TlsIdentity | undefined>
   /** Describes each of the service's uses whose target is currently unreachable. */
   problems(service: string): string[]

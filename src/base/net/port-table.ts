@@ -132,6 +132,23 @@ export const REDIRECT_COMMANDS: readonly string[] = [
   `add rule ${PORT_TABLE} requests tcp flags == rst | ack tcp sequence 0 ct status dnat ct original ip daddr 127.0.0.0/8 ct original proto-dst ${USE_RANGE} tcp sport { ${NODE_LISTENERS.port}, ${RANGE} } drop`,
 ]
 
+/** Reads the loopback sockets that `ss` lists, and prints the two ports of each end of a redirected connection whose other end is gone. */
+const FIND_HALF_OPEN = [
+  '{ own = $4; peer = $5; sub(/.*:/, "", own); sub(/.*:/, "", peer); owns[own]; peers[peer] }',
+  '$1 == "ESTAB" { open[own " " peer] }',
+  'END { for (ports in open) { split(ports, port, " "); own = port[1]; peer = port[2];',
+  `isClient = peer + 0 >= ${USE_PORTS.first} && peer + 0 <= ${USE_PORTS.last};`,
+  `isServer = own + 0 == ${NODE_LISTENERS.port} || own + 0 >= ${CHOSEN_PORTS.min} && own + 0 <= ${CHOSEN_PORTS.max};`,
+  'if (isClient && !(own in peers) || isServer && !(peer in owns)) print ports } }',
+].join(' ')
+const ON_LOOPBACK = 'src 127.0.0.0/8 and dst 127.0.0.0/8'
+
+/**
+ * A shell script that follows {@link REDIRECT_COMMANDS}. While the table is missing, the end of a redirected connection that sends is reset,
+ * but the other end never learns that. An app would wait for its result forever, and a database would keep its locks.
+ */
+export const RESET_HALF_OPEN_SCRIPT = `ss -Htan ${ON_LOOPBACK} | awk '${FIND_HALF_OPEN}' | while read -r own peer; do ss -HKt ${ON_LOOPBACK} and sport = ":$own" and dport = ":$peer"; done`
+
 export function isInChosenRange(port: number): boolean {
   return port >= CHOSEN_PORTS.min && port <= CHOSEN_PORTS.max
 }

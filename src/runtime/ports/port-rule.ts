@@ -7,6 +7,7 @@ import {
   PORT_TABLE_COMMANDS,
   PRIVILEGED_SOURCE_PORT,
   REDIRECT_COMMANDS,
+  RESET_HALF_OPEN_SCRIPT,
 } from '../../base/net/port-table.ts'
 import { USE_PORTS } from '../../base/services/container-ports.ts'
 import { tryChild } from '../../platform/os/index.ts'
@@ -120,6 +121,7 @@ export async function installPortRule(): Promise<string | undefined> {
   if (!error) {
     // If this fails, the relay carries all connections.
     await apply(REDIRECT_COMMANDS)
+    await tryChild('/bin/sh', ['-c', RESET_HALF_OPEN_SCRIPT], { timeout: NFT_TIMEOUT_MS })
     return undefined
   }
 

@@ -1,11 +1,12 @@
 /* Apps reach a database on their own machine without the relay. Real clients check where their connections end, whatever happens to the server and its node. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { PORT_REQUESTS, PRIVILEGED_SOURCE_PORT } from '../../../src/base/net/port-table.ts'
 import { expectCrash } from '../../support/crashes.ts'
 import { isLeftOut } from '../support/left-out.ts'
 import { makeMachines, type TestMachine } from '../support/namespaces.ts'
+import { eventually } from '../support/node-process.ts'
 import { connectOn, runOn, startWithApp, untilConnected, untilNoRedirect } from '../support/sql-clients.ts'
 
 const missing = ['network namespaces', 'nginx, mosquitto, gunicorn, postgres'].find(isLeftOut)
@@ -99,6 +100,47 @@ test('an app reaches the database on its machine directly', { skip: missing && `
     assert.equal(await connectOn(t, machine, url).ask('SELECT 1'), '1')
     await untilConnected(t, machine, url)
   })
+
+  await t.test(
+    'a connection that an emptied firewall has broken ends on both sides, and a silent one continues',
+    async (t) => {
+      const [silent, locking, waiting] = [
+        await untilConnected(t, machine, url),
+        await untilConnected(t, machine, url),
+        await untilConnected(t, machine, url),
+      ]
+      const pidOf = (client: typeof silent) => client.ask('SELECT pg_backend_pid()')
+      const waitingPid = Number(await pidOf(waiting))
+      await locking.ask('SELECT pg_advisory_lock(1)')
+      const result = waiting.ask('SELECT pg_sleep(3600)')
+      await eventually(
+        () => silent.ask(`SELECT wait_event FROM pg_stat_activity WHERE pid = ${waitingPid}`),
+        (event) => event === 'PgSleep',
+      )
+
+      // The frozen node cannot put the table back before one client and one server have sent something.
+      const pid = await nodePid()
+      process.kill(pid, 'SIGSTOP')
+      try {
+        await runOn(machine, 'nft', 'flush', 'ruleset')
+        assert.equal(await locking.ask('SELECT 1'), undefined)
+        process.kill(waitingPid, 'SIGTERM')
+        await eventually(
+          async () => existsSync(`/proc/${waitingPid}`),
+          (exists) => !exists,
+        )
+      } finally {
+        process.kill(pid, 'SIGCONT')
+      }
+
+      assert.equal(await result, undefined)
+      await untilConnected(t, machine, url)
+      await eventually(
+        () => silent.ask('SELECT pg_try_advisory_lock(1)'),
+        (isFree) => isFree === 't',
+      )
+    },
+  )
 
   await t.test('no redirect counts where every process may use the privileged port', async (t) => {
     await runOn(machine, 'sysctl', '-w', 'net.ipv4.ip_unprivileged_port_start=0')

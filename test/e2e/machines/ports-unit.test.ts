@@ -11,6 +11,11 @@ const skip = (isLeftOut('systemd-nspawn') || isLeftOut('network namespaces')) &&
 const CONFIGURATION = '/srv/team/config/coordinator.yaml'
 /** `sleep` inherits a socket that listens on a port which the manifest does not list. */
 const PROGRAM = '$^F = 9; $s = IO::Socket::INET->new(LocalPort => 9100, Listen => 1) or die; exec "sleep", 4321'
+/** Closes one end of a connection silently, with TCP_REPAIR, and empties the firewall. It exits once the other end has been reset. */
+const FLUSH_WITH_HALF_OPEN = `$server = IO::Socket::INET->new(LocalAddr => "127.0.0.1:61500", Listen => 1) or die;
+  $client = IO::Socket::INET->new("127.0.0.1:61500") or die;
+  $accepted = $server->accept; setsockopt($accepted, 6, 19, 1) or die; close $accepted;
+  system "/usr/sbin/nft flush ruleset"; alarm 90; die if defined sysread $client, $_, 1`
 const FILES = {
   [CONFIGURATION]: 'coordinator_mode: true\n',
   '/srv/app/manifest.json': JSON.stringify({
@@ -44,7 +49,7 @@ test("systemd keeps an unprivileged node's ports closed through a flush and a re
 
   // The new node process adopts the program, as it does in an upgrade.
   await p2p('service', 'reload')
-  await machine.must(['/usr/sbin/nft', 'flush', 'ruleset'])
+  await machine.must(['perl', '-MIO::Socket::INET', '-e', FLUSH_WITH_HALF_OPEN])
   await portIsClosed()
 
   // An upgraded machine has a running node, and no unit for its ports.

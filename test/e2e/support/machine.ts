@@ -132,6 +132,8 @@ function makeRoot(directory: string): string {
   for (const name of ['passwd', 'group', 'nsswitch.conf', 'ld.so.cache', 'login.defs']) {
     if (existsSync(join('/etc', name))) cpSync(join('/etc', name), join(machineRoot, 'etc', name))
   }
+  // Debian's /usr/bin/awk is a link to this one.
+  cpSync('/etc/alternatives/awk', join(machineRoot, 'etc/alternatives/awk'))
   cpSync('/usr/lib/os-release', join(machineRoot, 'etc/os-release'))
   // Without a machine ID, systemd assumes a first boot and enables every unit.
   writeFileSync(join(machineRoot, 'etc/machine-id'), `${randomBytes(16).toString('hex')}\n`)

@@ -1,6 +1,11 @@
 /* The systemd unit that keeps the nftables table of base/net/port-table.ts installed. */
 import { existsSync, readFileSync, rmSync } from 'node:fs'
-import { PORT_TABLE, PORT_TABLE_COMMANDS, REDIRECT_COMMANDS } from '../../../base/net/port-table.ts'
+import {
+  PORT_TABLE,
+  PORT_TABLE_COMMANDS,
+  REDIRECT_COMMANDS,
+  RESET_HALF_OPEN_SCRIPT,
+} from '../../../base/net/port-table.ts'
 import { runTool, tryTool } from '../../../client/run-tool.ts'
 import { SERVICE_NAME } from './systemd-unit.ts'
 import { writeDurably } from './write-durably.ts'
@@ -8,6 +13,8 @@ import { enableAndRestart } from './systemd.ts'
 
 const UNIT = `${SERVICE_NAME}-ports.service`
 export const PORTS_UNIT_FILE = `/etc/systemd/system/${UNIT}`
+
+const INSTALL = 'nft "$$RULES" && nft "$$REDIRECTS" && eval "$$RESET_HALF_OPEN"'
 
 /**
  * It is a unit of its own, so that adding it restarts neither the node nor its programs. It runs no file that the node's user can write.
@@ -22,10 +29,11 @@ Before=${SERVICE_NAME}.service
 [Service]
 Environment="RULES=${PORT_TABLE_COMMANDS.join('; ')}"
 Environment="REDIRECTS=${REDIRECT_COMMANDS.join('; ')}"
+Environment=${JSON.stringify(`RESET_HALF_OPEN=${RESET_HALF_OPEN_SCRIPT}`)}
 # If this fails, the node still starts, and reports the ports that are open.
-ExecStartPre=-/bin/sh -c 'nft "$$RULES" && nft "$$REDIRECTS"'
+ExecStartPre=-/bin/sh -c '${INSTALL}'
 # Puts the table back after "nft flush ruleset", and installs it once the machine has nftables.
-ExecStart=/bin/sh -c 'while sleep 3; do nft list chain ${PORT_TABLE} input | grep -q reject || { nft "$$RULES" && nft "$$REDIRECTS"; }; done 2>/dev/null'
+ExecStart=/bin/sh -c 'while sleep 3; do nft list chain ${PORT_TABLE} input | grep -q reject || { ${INSTALL}; }; done 2>/dev/null'
 ExecStop=-/bin/sh -c 'nft delete table ${PORT_TABLE}'
 Restart=always
 CapabilityBoundingSet=CAP_NET_ADMIN

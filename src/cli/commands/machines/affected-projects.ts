@@ -7,7 +7,7 @@ import type { AccessStatus } from '../../../deploy/contract/project-access.ts'
 /* Release 4.0 changes defaults. A coordinator of 3.20 cannot know that, so the command works out whom it affects. */
 
 const SEPARATING_RELEASE = '4.0.0-0'
-const STEPS = 'docs/reference/older-releases.md'
+const STEPS = 'CHANGELOG.md'
 
 interface ProjectFacts {
   access: SnakeCased<AccessStatus>

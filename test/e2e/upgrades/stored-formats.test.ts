@@ -27,6 +27,7 @@ import {
 } from '../support/stored-formats/services.ts'
 import { startStoredCluster, type StoredData } from '../support/stored-formats/stored-cluster.ts'
 import { rehearsedRevision, tasksInDatabase } from '../support/stored-formats/tasks-and-rehearsals.ts'
+import { eventGrant, workflowsInDatabase, workflowsOnDisk } from '../support/stored-formats/workflows.ts'
 
 interface Format extends Release {
   /** What its release stores beside `IN_EVERY_FORMAT`. */
@@ -67,6 +68,12 @@ const FORMATS: Format[] = [
     version: '3.20.0',
     commit: 'ee8e4f9c68f49b79c8b937334945f34eb7998449',
     data: [tasksInDatabase, rehearsedRevision],
+    parts: [POSTGRES],
+  },
+  {
+    version: '4.0.0',
+    commit: '6b4f4448672c6ea2c4a1beae85e6c5aa41a58450',
+    data: [workflowsInDatabase, workflowsOnDisk, eventGrant],
     parts: [POSTGRES],
   },
 ]

@@ -1,4 +1,4 @@
-/* Follows the README's section on nodes and services word for word, on the default ports, and then opens the dashboard. */
+/* Follows the README's sections on services and tasks word for word, on the default ports, and then opens the dashboard. */
 import '../support/own-network.ts'
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -22,16 +22,23 @@ function commandsOf(block: string): string[][] {
   return Array.from(block.matchAll(/^npx p2p (.+)/gm), ([, args = '']) => args.split(' '))
 }
 
-test("the README's two nodes run its service and answer its call", { skip }, async (t) => {
-  const section = README.split('\n## ').find((text) => text.startsWith('Start nodes')) ?? ''
+/** Returns the code blocks of a section, and the file in which it saves the first of them. */
+function sectionOf(heading: string): { file: string; blocks: string[] } {
+  const section = README.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
   const [, file = ''] = /save this as `(.+?)`/.exec(section) ?? []
-  const blocks = Array.from(section.matchAll(/^```\w+\n([^]*?)^```/gm), ([, text]) => text)
+  return { file, blocks: Array.from(section.matchAll(/^```\w+\n([^]*?)^```/gm), ([, text = '']) => text) }
+}
+
+test("the README's two nodes answer its call and run its task", { skip }, async (t) => {
+  const { file, blocks } = sectionOf('Start nodes')
   const [source = '', starts = '', calls = '', expected] = blocks
+  const task = sectionOf('Run a task')
+  const [taskSource = '', taskCommands = ''] = task.blocks
 
   const { directory: cwd } = makeHome(t)
   const run = p2pRunner({ cwd, env: { P2P_USER_PASSWORD: PASSWORD } })
   for (const config of ['config/coordinator.yaml', 'config/worker.yaml']) cpSync(join(ROOT, config), join(cwd, config))
-  await writeFolder(cwd, { [file]: source })
+  await writeFolder(cwd, { [file]: source, [task.file]: taskSource })
 
   // The quick start has left another cluster in the same directory, with the same port.
   const quickStart = spawn(process.execPath, [P2P, 'local', '--workers', '1'], { cwd })
@@ -54,6 +61,13 @@ test("the README's two nodes run its service and answer its call", { skip }, asy
   await eventually(
     () => run(...call).catch(String),
     (output) => output === expected,
+  )
+
+  const [place = [], list = []] = commandsOf(taskCommands)
+  await run(...place)
+  await eventually(
+    () => run(...list),
+    (output) => /orders\/confirm/.test(output),
   )
 
   await t.test("the dashboard's first page shows what runs", { skip: isLeftOut('chromium') }, async (t) => {
@@ -80,7 +94,7 @@ test("the README's two nodes run its service and answer its call", { skip }, asy
     await admin.reload()
     await admin.getByRole('list', { name: 'Projects' }).getByRole('link', { name: 'blog' }).waitFor()
     await services.waitFor()
-    assert.deepEqual(await services.getByRole('table').getByRole('link').allInnerTexts(), ['prices'])
+    assert.deepEqual(await services.getByRole('table').getByRole('link').allInnerTexts(), ['orders', 'prices'])
 
     await run('users', 'add', 'ada', '--role', 'operator', '--project', 'shop', '--password')
     const member = await open(admin.url())

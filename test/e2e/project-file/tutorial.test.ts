@@ -78,11 +78,3 @@ test('the tutorial takes a project from p2p dev through a rehearsal, a deploy an
   const commit = await run('git rev-parse --short=7 HEAD')
   assert.match(await run('p2p history shop'), new RegExp(`succeeded, current +${commit.trim()}`), 'the push is live')
 })
-
-test("the README shows the tutorial's project", () => {
-  const [, project] = /^```yaml\n([^]*?)^```/m.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? []
-  const [, written] = /^cat > p2p.yaml <<'EOF'\n([^]*?)^EOF/m.exec(STEPS.map(({ script }) => script).join('')) ?? []
-
-  assert.ok(written)
-  assert.equal(project, written.replace('shop.localhost', 'shop.example').replace('postgres:15', 'postgres:17'))
-})

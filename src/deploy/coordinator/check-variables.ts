@@ -1,5 +1,5 @@
 import { looksLikeSecret } from '../../base/text/variables.ts'
-import { isWholeSite, type Manifest, programOf } from '../../service/index.ts'
+import { isWholeSite, type Manifest, PRODUCTION_DEFAULTS, programOf } from '../../service/index.ts'
 import type { Deployment, DeployPlan, DeployRequest } from '../contract/deployment.ts'
 import { isFromFile } from '../contract/setting-text.ts'
 import { diffManifests } from '../plan/diff-manifests.ts'
@@ -56,6 +56,7 @@ export function variableRefusals(request: DeployRequest, { deployment, manifest 
 
 /** Without a manifest, only the names that no service may have are reserved. */
 export function whyReserved(name: string, manifest?: Manifest): string | undefined {
+  if (name === PRODUCTION_DEFAULTS) return undefined
   if (/^P2P_/i.test(name)) return 'names that start with P2P_ belong to P2P Core. Choose another name'
   if (!manifest) return undefined
   const { exec, container, web, kind } = manifest

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
+import { variableRefusals } from '../../../../src/deploy/coordinator/check-variables.ts'
 import {
   nodeEnvNotes,
   productionDefaultsNotes,
@@ -33,6 +34,14 @@ test('a service that we build gets the production defaults with its next process
     assert.deepEqual(productionDefaultsNotes(without, optedOut, { ...manifest, readOnly: true }), [])
     assert.deepEqual(productionDefaultsNotes(replaced, replaced, manifest), [])
   }
+})
+
+test('a deploy accepts the opt-out that the plan names, and no other variable of P2P Core', () => {
+  const refusals = (name: string): string[] =>
+    variableRefusals({}, { deployment: { ...running(1), env: { [name]: '0' } }, manifest: { container: {} } })
+
+  assert.deepEqual(refusals(PRODUCTION_DEFAULTS), [])
+  assert.match(refusals('P2P_TOKEN').join(), /is reserved/)
 })
 
 test('a service that we do not build gets no production defaults', () => {

@@ -403,7 +403,7 @@ function specOfKeys(
   const job = keys.once === true || keys.cron !== undefined
   return {
     ...keys,
-    // The file is the whole truth, so a service never keeps its current kind of job.
+    // A deploy applies the whole file, so a service never keeps its current kind of job.
     job,
     pull: flags.pull ?? (keys.pull || undefined),
     platform: flags.platform ?? keys.platform,

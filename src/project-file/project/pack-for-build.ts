@@ -105,7 +105,7 @@ export async function packForBuild(
     return withoutImage(`${ofNode} its folder is deployed that way. For a generated Dockerfile, set "container: {}"`)
   if (!isSettled && !hasEngine) return withoutImage(`${ofNode} they have no container engine`)
   const { project, notes } = await form.generate()
-  const chosen = `${options.name} is a container with a generated Dockerfile for ${form.title} (to edit it, run p2p init --dockerfile). Files outside its volumes are lost at each restart`
+  const chosen = `${options.name} is a container with a generated Dockerfile for ${form.title} (to edit it, run p2p init --dockerfile). Files outside its volumes are reset at each restart`
   try {
     return await complete(await packBundle(folder, output, { ...options, project }), [chosen, ...notes], true)
   } catch (error) {

@@ -130,7 +130,7 @@ const PERMISSIONS = z.strictObject({
   net: z.boolean().default(false),
   /** Allows child processes, worker threads and native add-ons in a TypeScript service on a node without a sandbox. Nothing else needs it. */
   childProcess: z.boolean().default(false),
-  /** Allows a [TypeScript service](docs/guides/services.md) to set the subject of a call, which identifies the end user. */
+  /** Allows a [TypeScript or Python service](docs/guides/services.md) to set the subject of a call, which identifies the end user. */
   subject: z.boolean().optional(),
   /**
    * Gives a container [power over the node](docs/guides/compose.md#grant-power-over-the-node), such as `"cap=NET_ADMIN"`. Only an admin can

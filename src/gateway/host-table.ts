@@ -62,7 +62,7 @@ export class HostTable {
    */
   find(name: string, path: string): Host | undefined {
     const routes = this.#siteOf(name)?.routes
-    const route = routes?.find(({ prefix }) => isBelow(path, prefix))
+    const route = routes?.find((each) => isBelow(path, each.prefix) && !mayLeave(each, path))
     if (route) return route.host
     // The gateway serves these paths itself, even for a hostname without a root route.
     const isSignIn = [SIGNED_IN_PATH, LOGOUT_PATH, KEYS_PATH].includes(path) && this.loginOf(name) !== undefined
@@ -176,6 +176,11 @@ function routeOf(host: Host): Route {
 
 function hasAccessRules({ pause, login, allow, passwordHash }: Host): boolean {
   return (pause ?? login ?? allow ?? passwordHash) !== undefined
+}
+
+/** A host with a path publishes only that part of its service, so `/webhook/../admin` must not get through. One that strips its path publishes it all. */
+function mayLeave({ host, prefix }: Route, path: string): boolean {
+  return prefix !== '/' && !host.stripPrefix && readPath(path).mayGoUp
 }
 
 function isBelow(path: string, top: string): boolean {

@@ -21,6 +21,8 @@ export interface PathReading {
   segments: readonly string[] | undefined
   /** Whether a backend may drop some of the segments, as for `/a/../b`, `//a/b` or `/;a%2Fb/c`. */
   isAmbiguous: boolean
+  /** Whether a backend may read one of the segments as `..`. */
+  mayGoUp: boolean
 }
 
 /**
@@ -28,22 +30,25 @@ export interface PathReading {
  * @param path request path, without the query
  */
 export function readPath(path: string): PathReading {
-  if (PLAIN.test(path)) return { segments: path.toLowerCase().split('/').filter(Boolean), isAmbiguous: false }
+  if (PLAIN.test(path))
+    return { segments: path.toLowerCase().split('/').filter(Boolean), isAmbiguous: false, mayGoUp: false }
   const text = percentDecode(path)
-  if (text === undefined) return { segments: undefined, isAmbiguous: true }
+  if (text === undefined) return { segments: undefined, isAmbiguous: true, mayGoUp: true }
   const parts = text.split(/[/\\]/).slice(1)
   // A `;parameter` ends at the next slash, and backends disagree on whether an encoded slash or a backslash counts as a slash.
   let isAmbiguous = text.includes(';') && parts.length !== path.split('/').length - 1
+  let mayGoUp = false
   const segments: string[] = []
   for (const part of parts) {
     const endAt = part.search(/[;?#\0]|::/)
     const name = endAt === -1 ? part : part.slice(0, endAt)
     const segment = name.replace(/(?<![.\s])[.\s]+$/, '').trimStart()
     if (segment !== '') segments.push(segment)
+    else if (name.indexOf('.') !== name.lastIndexOf('.')) mayGoUp = true
     // An empty first segment leaves `//`, which URL parsers treat as the start of an authority.
-    else if (segments.length === 0 || name.indexOf('.') !== name.lastIndexOf('.')) isAmbiguous = true
+    else if (segments.length === 0) isAmbiguous = true
   }
-  return { segments, isAmbiguous }
+  return { segments, isAmbiguous: isAmbiguous || mayGoUp, mayGoUp }
 }
 
 /** Whether some backend could read the path as `prefix`, or as a path below it. */

@@ -8,6 +8,7 @@ import type { Host, HostSettings } from '../../../src/gateway/contract/gateway-a
 import { parseHost } from '../../../src/gateway/host-name.ts'
 import { type AccessRules, HostTable, withoutPrefix } from '../../../src/gateway/host-table.ts'
 import { readPath } from '../../../src/gateway/path-readings.ts'
+import { fc } from '../../support/fast-check.ts'
 
 const host = (text: string, settings: HostSettings = {}): Host => {
   return { ...parseHost(text), service: 'app', by: '', atMs: 0, ...settings }
@@ -141,4 +142,24 @@ test('keeps IPv4 and IPv6 ranges separate and never matches an invalid address',
   for (const address of ['10.9.9.9', '2001:db8::1', '192.0.2.7', '198.51.100.9'])
     assert.ok(ranges.check(address), address)
   for (const address of ['11.0.0.1', '192.0.2.8', 'unknown', '']) assert.ok(!ranges.check(address), address)
+})
+
+test('a host with a path gets no request that a URL parser resolves to a place outside that path', () => {
+  const table = new HostTable([host('hooks.example/webhook')])
+  const piece = fc.constantFrom('/', '/', '\\', '.', '..', '%2e', '%2E', '%252e', '%2f', '%5c', ';', 'a', 'admin')
+  const readings = (path: string): string[] =>
+    [path, decode(path), decode(decode(path))].flatMap((text) => [
+      new URL(text, 'http://app').pathname,
+      posix.normalize(text.replaceAll(/;[^/]*/g, '')),
+    ])
+
+  fc.assert(
+    fc.property(fc.array(piece, { maxLength: 8 }), (pieces) => {
+      const path = `/webhook/${pieces.join('')}`
+      if (table.find('hooks.example', path)) for (const read of readings(path)) assert.match(read, /^\/webhook(\/|$)/)
+    }),
+    { numRuns: 5_000 },
+  )
+  for (const path of ['/webhook/a..b', '/webhook/./a', '/webhook//a', '/webhook/a;v/b%2Fc'])
+    assert.ok(table.find('hooks.example', path), path)
 })

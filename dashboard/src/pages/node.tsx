@@ -122,7 +122,7 @@ function RemoveButton({ node: { node_id: nodeId, status } }: { node: ApiLiveNode
       perform={remove}
     >
       Use this for a machine that is permanently gone. Its certificates are revoked, its services move to other nodes,
-      its queued tasks never run, and its alerts stop. If it comes back, it must join again.
+      the tasks on its disk never run, and its alerts stop. If it comes back, it must join again.
     </ConfirmButton>
   )
 }

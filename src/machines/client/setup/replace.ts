@@ -82,7 +82,7 @@ export async function planReplacement(
       ...lost.map(({ nodeId, node }) => {
         if (pairs.get(nodeId)?.succession) return `The replacement of ${nodeId} is resumed.`
         return node
-          ? `The old ${nodeId} is revoked, and its queued tasks never run. Make sure that it stays off, or its services would run twice.`
+          ? `The old ${nodeId} is revoked, and the tasks on its disk never run. Make sure that it stays off, or its services would run twice.`
           : `The old ${nodeId} has been removed already, so its labels are not known.`
       }),
       ...data.directories.map(({ text }) => `${text}.`),

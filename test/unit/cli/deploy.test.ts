@@ -447,14 +447,22 @@ suite('p2p deploy', () => {
     assert.match(stderr, /warning: it has one instance only\nDone: shop 1\.3\.0, after 12 s\n$/)
   })
 
+  /** Accepts the deploy of a job. @returns whether that has happened, because the command also reads the service beforehand */
+  function acceptJob(node: Awaited<ReturnType<typeof shop>>['node']): () => boolean {
+    let isDeployed = false
+    node.answers['PUT /api/deployments/shop'] = () => {
+      isDeployed = true
+      return { status: 202, body: { ...SUCCEEDED, nodes: [], done: 0, wanted: 0 } }
+    }
+    return () => isDeployed
+  }
+
   test('waits for a one-off job and passes on its last log lines and exit code', async (t) => {
     const { user, node } = await shop(t)
-    node.answers['PUT /api/deployments/shop'] = { status: 202, body: { ...SUCCEEDED, nodes: [], done: 0, wanted: 0 } }
+    const isDeployed = acceptJob(node)
     const run = (attempt: number, state: string) => ({ at_ms: NOW_MS + attempt, node_id: 'w1', state })
     const failed = (attempt: number) => ({ ...run(attempt, 'failed'), exit: 'exited with code 3', exit_code: 3 })
     const jobs = [
-      // Read before the deploy, to compare the service's source.
-      { runs: [] },
       { runs: [run(1, 'running')] },
       { runs: [failed(1)], is_retried: true },
       { runs: [run(2, 'running'), failed(1)] },
@@ -462,7 +470,11 @@ suite('p2p deploy', () => {
     ]
     let asked = 0
     node.answers['GET /api/deployments/shop'] = () => ({
-      body: status('shop', { job: jobs[Math.min(asked++, jobs.length - 1)] }, { job: { kind: 'once' } }),
+      body: status(
+        'shop',
+        { job: isDeployed() ? jobs[Math.min(asked++, jobs.length - 1)] : { runs: [] } },
+        { job: { kind: 'once' } },
+      ),
     })
     const line = (message: string) => ({
       message,
@@ -483,12 +495,12 @@ suite('p2p deploy', () => {
 
   test('stops waiting for a job that somebody stops, and fails', async (t) => {
     const { user, node } = await shop(t)
-    node.answers['PUT /api/deployments/shop'] = { status: 202, body: { ...SUCCEEDED, nodes: [], done: 0, wanted: 0 } }
+    const isDeployed = acceptJob(node)
     const job = { kind: 'once' }
     const running = status('shop', { job: { runs: [{ at_ms: NOW_MS + 1, node_id: 'w1', state: 'running' }] } }, { job })
     const stopped = status('shop', {}, { job, is_stopped: true })
-    const answers = [running, running, running]
-    node.answers['GET /api/deployments/shop'] = () => ({ body: answers.shift() ?? stopped })
+    const answers = [running, running]
+    node.answers['GET /api/deployments/shop'] = () => ({ body: (isDeployed() && answers.shift()) || stopped })
     const { code, stderr } = await user.run('deploy', 'shop', '--once')
     assert.match(stderr, /w1: running\nshop was stopped, so its run has no result\. To run it again: p2p start shop\n$/)
     assert.equal(code, 1)

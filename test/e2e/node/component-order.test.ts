@@ -18,7 +18,7 @@ interface Recorded {
 const NODE = `
   write-watch, control, coordination, kept revocations, identity,
   transport, peers, cache, disk reserve, uses, port guard,
-  artifact store, bundle folders, bundle folders, coordinator,
+  artifact store, bundle folders, bundle folders, task queues, coordinator,
   tunnels, service, gossip, kept neighbours, log-shipper, path optimiser, path monitor,
   revocations, known coordinators, CA of the cluster, record, certificate record, tasks,
   control plane, deploy-agent, builds, program-agent, bundle mirror, gateway, machine-sampler, metrics-reporter`
@@ -95,7 +95,7 @@ test('components start in this order on a coordinator and on a worker, and stop 
   assert.deepEqual(
     coordinator.map(({ started }) => started),
     [
-      `vault, recovery, audit, ${NODE.replace('coordinator,', 'recovery, coordinator,')}, dns, ${API}`,
+      `vault, recovery, audit, ${NODE.replace('task queues,', 'recovery, task queues,')}, dns, ${API}`,
       CONTROL_PLANE,
       COORDINATOR_STORES,
     ].map(namesIn),
@@ -105,6 +105,8 @@ test('components start in this order on a coordinator and on a worker, and stop 
     [namesIn(`vault, audit, ${NODE}, ${API}`)],
   )
   for (const { started, stopped } of [...coordinator, ...worker]) {
-    assert.deepEqual(stopped, started.toReversed())
+    // Running tasks finish before anything stops, because their outcomes must be stored.
+    const early = started.filter((name) => name === 'tasks')
+    assert.deepEqual(stopped, [...early, ...started.toReversed()])
   }
 })

@@ -34,7 +34,9 @@ export function settingsOfGateway(
       nodes.set(name, [...(nodes.get(name) ?? []), { nodeId, addresses, version }])
     }
   }
-  const paused = new Set(members.flatMap(pausedOn))
+  // A node pauses only the programs that outlive its restart. Its other services stop, and are back as soon as it is.
+  const restarting = members.flatMap(({ record }) => (record.isRestarting ? record.services : []))
+  const paused = new Set([...members.flatMap(pausedOn), ...restarting.map(({ name }) => name)])
   const updating = new Set(members.flatMap(updatingOn))
   return {
     cluster,

@@ -12,7 +12,7 @@ export interface GatewaySettings {
   plan: GatewayPlan
   /** For each service, the nodes on which it accepts requests and the addresses of those nodes. Keyed by `targetOf(host)`. */
   services: Readonly<Record<string, readonly ServiceNode[]>>
-  /** The keys of `services` that some node has paused. */
+  /** The keys of `services` that some node has paused, or whose node is restarting. */
   paused?: readonly string[]
   /** Those of them that are being updated. */
   updating?: readonly string[]

@@ -14,7 +14,7 @@ import { speaksHttp2 } from './pass-http2.ts'
 import type { Tunnel } from './tunnel.ts'
 import { type Turn, WaitingRequests } from './waiting-requests.ts'
 
-/** Maximum time that a request waits for a service that is not paused, for example while its instance or node restarts. */
+/** Maximum time that a request waits for a service that is not paused, for example while its instance restarts or its node has crashed. */
 const INSTANCE_WAIT_MS_MAX = 15_000
 /**
  * Downloads and streams from a draining instance can keep its successor from starting, so they get this long to finish. During a pause, the

@@ -157,6 +157,7 @@ export function needsStart(plan: MachinePlan): boolean {
     running.needsReload ||
     !isEnabled ||
     plan.restarts ||
+    plan.closesPorts ||
     plan.changedKeys.length > 0 ||
     plan.packages.length > 0
   )

@@ -11,7 +11,7 @@ import { plannedProtection } from '../../../../src/machines/client/setup/existin
 import type { DataSafety } from '../../../../src/machines/contract/data-safety.ts'
 import { CONFIG_FILE, type Machine, machineOf } from '../../../../src/machines/client/setup/machine.ts'
 import { changedConfig, newConfig } from '../../../../src/machines/client/setup/node-settings.ts'
-import { planSetup } from '../../../../src/machines/client/setup/plan.ts'
+import { needsStart, planSetup } from '../../../../src/machines/client/setup/plan.ts'
 import { pairUp } from '../../../../src/machines/client/setup/repair.ts'
 import type { SetupRequest } from '../../../../src/machines/client/setup/request.ts'
 import { changesOf, planText, summaryText } from '../../../../src/machines/client/setup/texts.ts'
@@ -262,6 +262,8 @@ test("closes the ports of a running node without a restart, unless the machine's
   assert.deepEqual(changesOf(leadOfPlan({ lacks_port_rule: 'yes' })), [
     "close programs' ports to other machines, with an nftables table",
   ])
+  assert.equal(needsStart(leadOfPlan({})), false)
+  assert.equal(needsStart(leadOfPlan({ lacks_port_rule: 'yes' })), true, 'the step that installs the rule runs')
 
   const old = { lacks_port_rule: 'yes', package: '{"version":"3.0.0"}' }
   assert.equal(leadOfPlan(old, '3.0.0').closesPorts, false)

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers'
 import type { ApiCoordinators } from '../src/api/types.ts'
 import { type Cleanup, eventually, p2p } from '../test/e2e/support/node-process.ts'
 import { shopOwner } from '../test/e2e/support/server-shop.ts'
-import { bootServers, type Laptop, reinstall, type Server } from '../test/e2e/support/ssh-servers.ts'
+import { bootServers, cutPower, type Laptop, reinstall, type Server } from '../test/e2e/support/ssh-servers.ts'
 import { startDnsServer, ZONE } from '../test/e2e/support/zones/dns-servers.ts'
 import { withCleanup } from '../test/support/cleanup.ts'
 import { commitFolder, runGit } from '../test/support/git-repository.ts'
@@ -108,7 +108,7 @@ await withCleanup(async (cleanup) => {
   await visitor.during(async () => {
     if (process.argv[2] === 'reboot') return log(await run('nodes', 'reboot', '--all', '--yes'))
     for (const lost of servers.filter(({ name }) => process.argv.length === 2 || process.argv.includes(name))) {
-      await cutPower(lost, laptop, visitor)
+      await measureLoss(lost, laptop, visitor)
       await reinstall(lost)
       const startMs = performance.now()
       await run(...setup, '--replace', lost.name)
@@ -145,7 +145,7 @@ interface Copies {
   copies: { node_id: string; role: string }[]
 }
 
-async function cutPower(lost: Server, laptop: Laptop, { resolver, visits }: Visitor): Promise<void> {
+async function measureLoss(lost: Server, laptop: Laptop, { resolver, visits }: Visitor): Promise<void> {
   const leader = (await read<ApiCoordinators>(laptop, 'coordinators'))?.leader
   const role = (await read<Copies>(laptop, 'db', 'status', 'shop-db'))?.copies.find(
     ({ node_id: id }) => id === lost.name,
@@ -153,12 +153,8 @@ async function cutPower(lost: Server, laptop: Laptop, { resolver, visits }: Visi
   log(
     `Cutting the power of ${lost.name} (${role}${lost.name === leader ? ', leader' : ''}) at a load average of ${loadavg()[0]?.toFixed(0)}`,
   )
-  // The kernel survives, and would tell the peers that the connections have closed.
-  const silence =
-    'add table inet off; add chain inet off out { type filter hook output priority 0; policy drop; }; add rule inet off out oifname != eth0 accept'
-  execFileSync('env', [...lost.host.prefix, 'nft', silence])
   const lostMs = performance.now()
-  await lost.powerOff()
+  const reconnect = await cutPower(lost)
   await eventually(
     () => resolver.resolve4(ZONE),
     (addresses) => !addresses.includes(lost.host.address),
@@ -173,7 +169,7 @@ async function cutPower(lost: Server, laptop: Laptop, { resolver, visits }: Visi
   )
   const lastMs = Math.max(lostMs, ...seen.flatMap(({ row, startMs }) => (row ? [] : startMs)))
   log(`  Seconds until all succeed, with cached DNS: ${((lastMs - lostMs) / 1_000).toFixed(0)}`)
-  execFileSync('env', [...lost.host.prefix, 'nft', 'delete table inet off'])
+  reconnect()
 }
 
 async function untilWhole(laptop: Laptop, { resolver }: Visitor): Promise<void> {

@@ -73,6 +73,10 @@ const WHOLE = {
   sqlite: ['round-trip', WITH_DJANGO],
   'new-server': ['real-server', SERVER],
   'upgraded-server': ['real-server', SERVER],
+  'upgraded-cluster': [
+    'upgraded-cluster',
+    [...SHOP, 'systemd-nspawn', 'sshd, sudo', 'nginx, mosquitto, gunicorn, postgres'],
+  ],
   'package-managers': ['package-managers', ['go', 'composer, bundler', 'uv, pip', 'bubblewrap']],
   'managed-postgres': [
     'managed-databases',

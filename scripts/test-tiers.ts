@@ -93,6 +93,7 @@ const DATA_FILES = [
   'test/faults/storage/linearizability.test.ts',
   'test/faults/tasks/shared-tasks.test.ts',
   'test/faults/tasks/task-ledger.test.ts',
+  'test/faults/upgrades/upgraded-cluster.test.ts',
 ]
 
 /** Unit tests and simulations that guard against losing data. They are never retried, because an occasional failure may be a race. */

@@ -126,8 +126,8 @@ test('one command turns a machine without Node.js into a worker', { skip: hasNoH
   await t.test('retries an interrupted download, then reports it and leaves nothing behind', async () => {
     const port = await startCuttingRelay(t, { host: first.controlAddress, port: 8001 }, 1_000_000)
     const line = await coordinator.createLine()
-    const near = second.controlAddress.replace(/\d+$/, (last) => String(Number(last) - 1))
-    const output = await paste(t, machine, line.replace(/https:\/\/[^/]+/, `https://${near}:${port}`)).ended
+    const output = await paste(t, machine, line.replace(/https:\/\/[^/]+/, `https://${second.testAddress}:${port}`))
+      .ended
     assert.match(output, /interrupted \(attempt 3 of 3\)[\s\S]*p2p: cannot download P2P Core.*Run the command again/)
     assert.deepEqual(traces(machine), [])
   })

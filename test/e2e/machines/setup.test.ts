@@ -75,8 +75,11 @@ async function startAuthority(t: Cleanup, servers: readonly Server[]) {
     name: 'pebble.test',
   })
   for (const server of servers) {
-    const near = server.host.controlAddress.replace(/\d+$/, (last) => String(Number(last) - 1))
-    writeOn(server, 'etc/hosts', `127.0.0.1 localhost ${server.name} shop.example\n${near} pebble.test\n`)
+    writeOn(
+      server,
+      'etc/hosts',
+      `127.0.0.1 localhost ${server.name} shop.example\n${server.host.testAddress} pebble.test\n`,
+    )
     for (const path of ['etc/ssl/cert.pem', 'etc/ssl/certs/ca-certificates.crt']) writeOn(server, path, pebble.ca)
   }
   return pebble

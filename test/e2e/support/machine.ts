@@ -20,8 +20,8 @@ import type { TestMachine } from './namespaces.ts'
 import { type Cleanup, eventually } from './node-process.ts'
 
 const root = resolve(import.meta.dirname, '../../..')
-/** An abandoned machine shuts down automatically after this long. */
-const LIFETIME_SECONDS_MAX = 1_200
+/** An abandoned machine shuts down automatically after this long, which is the timeout of a test. */
+const LIFETIME_SECONDS_MAX = 1_800
 /** Exit code of systemd-nspawn when the machine requests a reboot. */
 const EXIT_REBOOT = 133
 
@@ -51,6 +51,7 @@ export interface Machine {
 interface MachineOptions {
   host?: TestMachine
   hasDpkg?: boolean
+  hasFirewall?: boolean
 }
 
 /** Paths of Node.js and P2P Core, executable by every user of the machine. */
@@ -60,6 +61,7 @@ const PROGRAM = ['/opt/node', '/opt/p2p-core/bin/p2p.cjs'] as const
  * Boots a machine and removes it after the test. It boots again whenever it reboots itself. Requires root on Linux and systemd-container.
  * @param options.host the test machine whose network to use; if set, nothing is installed
  * @param options.hasDpkg gives the machine a writable `/usr` and an empty package database
+ * @param options.hasFirewall lets root change the nftables rules of `host`, which it always may in a network of its own
  */
 export async function bootMachine(t: Cleanup, options: MachineOptions = {}): Promise<Machine> {
   const directory = mkdtempSync(join(tmpdir(), 'p2p-machine-'))
@@ -158,7 +160,7 @@ async function checkJournal({ init, hasEnded }: Running): Promise<void> {
 async function boot(
   machineRoot: string,
   groups: ControlGroupsOfMachine,
-  { host, hasDpkg }: MachineOptions,
+  { host, hasDpkg, hasFirewall }: MachineOptions,
 ): Promise<Running> {
   const name = basename(dirname(machineRoot))
   // The process moves itself into a dedicated cgroup before it executes the container.
@@ -175,6 +177,7 @@ async function boot(
       hasDpkg ? `--overlay=/usr:${join(dirname(machineRoot), 'usr-changes')}:/usr` : '--bind-ro=/usr',
       `--directory=${machineRoot}`,
       `--machine=${name}`,
+      ...(hasFirewall ? ['--capability=CAP_NET_ADMIN'] : []),
       ...(host
         ? [`--network-namespace-path=/run/netns/${host.name}`]
         : ['--private-network', `--bind-ro=${root}:/opt/p2p-core`, `--bind-ro=${process.execPath}:${PROGRAM[0]}`]),

@@ -17,6 +17,8 @@ export interface TestMachine {
    * container engines, so nodes do not announce it.
    */
   controlAddress: string
+  /** Address at which the machine reaches this process, through that interface. */
+  testAddress: string
   /** Takes a link down, or brings it up and waits for its carrier, as a server does before it starts a node. */
   setLink(name: string, state: 'up' | 'down'): void
   /** Adds an address to an interface. */
@@ -70,7 +72,7 @@ export function makeNetwork(t: Cleanup, plans: readonly MachinePlan[], options: 
     names.push(name)
     ip('netns', 'add', name)
     ip('-n', name, 'link', 'set', 'lo', 'up')
-    const controlAddress = addControlInterface(name)
+    const control = addControlInterface(name)
     const addresses = Object.entries(plan).map(([device, cidr], position) => {
       const network = networkOf(cidr)
       const bridge = bridges.get(network) ?? `lan${bridges.size}`
@@ -91,7 +93,7 @@ export function makeNetwork(t: Cleanup, plans: readonly MachinePlan[], options: 
       address: addresses[0] as string,
       addresses,
       prefix: ['ip', 'netns', 'exec', name],
-      controlAddress,
+      ...control,
       setLink(device, state) {
         ip('-n', name, 'link', 'set', device, state)
         if (state === 'down') return
@@ -168,7 +170,7 @@ function addDefaultRoute(namespace: string, cidr: string): void {
 }
 
 /** Uses addresses from the RFC 2544 benchmarking range, in this process's private network. */
-function addControlInterface(namespace: string): string {
+function addControlInterface(namespace: string): Pick<TestMachine, 'controlAddress' | 'testAddress'> {
   const index = hostsMade++
   const near = `198.18.0.${index * 4 + 1}`
   const far = `198.18.0.${index * 4 + 2}`
@@ -178,7 +180,7 @@ function addControlInterface(namespace: string): string {
   ip('link', 'set', outside, 'up')
   setAddress(namespace, 'add', CONTROL, `${far}/30`)
   ip('-n', namespace, 'link', 'set', CONTROL, 'up')
-  return far
+  return { controlAddress: far, testAddress: near }
 }
 
 const CONTROL = 'docker0'

@@ -41,11 +41,14 @@ export function writeOn({ root }: Machine, path: string, text: string): void {
   writeFileSync(join(root, path), text)
 }
 
-/** @param options.hasPackages whether bubblewrap, etcd and restic are installed already */
+/**
+ * @param options.hasPackages whether bubblewrap, etcd and restic are installed already
+ * @param options.hasFirewall whether root may change the server's nftables rules
+ */
 export async function bootServers(
   t: Cleanup,
   names: readonly string[],
-  { hasPackages }: { hasPackages: boolean },
+  { hasPackages, hasFirewall = false }: { hasPackages: boolean; hasFirewall?: boolean },
 ): Promise<{ servers: Server[]; laptop: Laptop }> {
   const cwd = temporaryDirectory(t, 'p2p-laptop-')
   const [own, ...hosts] = makeMachines(t, names.length + 1) as [TestMachine, ...TestMachine[]]
@@ -55,7 +58,7 @@ export async function bootServers(
   const servers = await Promise.all(
     hosts.map(async (host, index): Promise<Server> => {
       const name = names[index] as string
-      const machine = await bootMachine(t, { host, hasDpkg: true })
+      const machine = await bootMachine(t, { host, hasDpkg: true, hasFirewall })
       cpSync(repository, join(machine.root, 'srv/repository'), { recursive: true })
       execFileSync('cp', ['-a', SSH_SERVER, join(machine.root, 'srv/ssh')])
       const files = {
@@ -98,6 +101,18 @@ export async function bootServers(
     USER: 'ada',
   }
   return { servers, laptop: { cwd, prefix: own.prefix, env, knownHosts, host: own } }
+}
+
+/** Cuts a server's power without a sign to its peers. @returns a function that reconnects its network, for its next boot */
+export async function cutPower(server: Server): Promise<() => void> {
+  const { host } = server
+  // The kernel survives, and would tell the peers that the connections have closed.
+  const silence =
+    'add table inet off; add chain inet off out { type filter hook output priority 0; policy drop; }; add rule inet off out oifname != eth0 accept'
+  execFileSync('env', [...host.prefix, 'nft', silence])
+  await server.powerOff()
+
+  return () => void execFileSync('env', [...host.prefix, 'nft', 'delete table inet off'])
 }
 
 /** Cuts a server's power, and boots it without P2P Core and its data. It keeps its address, packages and host key. */

@@ -3,13 +3,13 @@ import { text } from 'node:stream/consumers'
 import type { Cleanup } from '../../e2e/support/node-process.ts'
 
 export interface Visit {
-  /** It is 0 if the visitor gave up. */
+  /** It is 0 if the visitor gave up or lost its connection, and the body is then the error. */
   status: number
   body: string
 }
 
-export interface VisitOptions extends Pick<RequestOptions, 'path' | 'localAddress'> {
-  /** The port of a gateway on this machine. */
+export interface VisitOptions extends Pick<RequestOptions, 'host' | 'method' | 'path' | 'localAddress'> {
+  /** The port of a gateway on `host`, which is this machine by default. */
   port: number
   hostname: string
   timeoutMs: number
@@ -20,8 +20,8 @@ export function visit({ hostname, timeoutMs, ...options }: VisitOptions): Promis
   const signal = AbortSignal.timeout(timeoutMs)
   const headers = { ...options.headers, host: hostname }
   return new Promise((resolve) => {
-    const fail = (): void => resolve({ status: 0, body: '' })
-    get({ ...options, host: '127.0.0.1', headers, agent: false, signal }, (response) => {
+    const fail = (error: unknown): void => resolve({ status: 0, body: String(error) })
+    get({ host: '127.0.0.1', ...options, headers, agent: false, signal }, (response) => {
       text(response).then((body) => resolve({ status: response.statusCode ?? 0, body }), fail)
     }).on('error', fail)
   })

@@ -56,6 +56,7 @@ class Trial {
   readonly #owner: ReturnType<typeof shopOwner>
   readonly #ledger: Ledger
   readonly #ledgerPort: number
+  readonly #tarball: string
   #beforeUpgradeMs = 0
 
   constructor(cluster: { servers: Server[]; laptop: Laptop }, ledger: Ledger, ledgerPort: number) {
@@ -64,6 +65,8 @@ class Trial {
     this.#owner = shopOwner(cluster.laptop)
     this.#ledger = ledger
     this.#ledgerPort = ledgerPort
+    // Packing blocks this process, so it must be over before the first visitor.
+    this.#tarball = packProgram(installedProgram(), cluster.laptop.cwd)
   }
 
   async openWithEarlierRelease(): Promise<void> {
@@ -98,7 +101,7 @@ class Trial {
   }
 
   async upgrade(): Promise<void> {
-    const tarball = packProgram(installedProgram(), this.#laptop.cwd)
+    const tarball = this.#tarball
     await this.#show('status')
 
     const plan = await this.#run('upgrade', tarball, '--dry-run')

@@ -1,5 +1,5 @@
 /*
- * An owner upgrades three servers from 3.20 with the steps in docs/reference/older-releases.md, while visitors write. No request may fail until
+ * An owner upgrades three servers from 3.20 with the steps in CHANGELOG.md, while visitors write. No request may fail until
  * each project has been deployed again. Then a machine loses its power, and the database is restored to a time.
  */
 import { bootServers, cutPower, type Laptop, type Server } from '../../e2e/support/ssh-servers.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Deployment } from '../../../../src/deploy/contract/deployment.ts'
+import type { Deployment, DeployRequest } from '../../../../src/deploy/contract/deployment.ts'
 import { variableRefusals } from '../../../../src/deploy/coordinator/check-variables.ts'
 import {
   nodeEnvNotes,
@@ -38,7 +38,10 @@ test('a service that we build gets the production defaults with its next process
 
 test('a deploy accepts the opt-out that the plan names, and no other variable of P2P Core', () => {
   const refusals = (name: string): string[] =>
-    variableRefusals({}, { deployment: { ...running(1), env: { [name]: '0' } }, manifest: { container: {} } })
+    variableRefusals({} as DeployRequest, {
+      deployment: { ...running(1), env: { [name]: '0' } },
+      manifest: { container: {} },
+    })
 
   assert.deepEqual(refusals(PRODUCTION_DEFAULTS), [])
   assert.match(refusals('P2P_TOKEN').join(), /is reserved/)

@@ -104,11 +104,9 @@ test('an app reaches the database on its machine directly', { skip: missing && `
   await t.test(
     'a connection that an emptied firewall has broken ends on both sides, and a silent one continues',
     async (t) => {
-      const [silent, locking, waiting] = [
-        await untilConnected(t, machine, url),
-        await untilConnected(t, machine, url),
-        await untilConnected(t, machine, url),
-      ]
+      const silent = await untilConnected(t, machine, url)
+      const locking = await untilConnected(t, machine, url)
+      const waiting = await untilConnected(t, machine, url)
       const pidOf = (client: typeof silent) => client.ask('SELECT pg_backend_pid()')
       const waitingPid = Number(await pidOf(waiting))
       await locking.ask('SELECT pg_advisory_lock(1)')

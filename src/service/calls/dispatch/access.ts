@@ -144,7 +144,9 @@ export function builtInRefusalOf(
 }
 
 function onlyServices(callers: readonly string[]): string {
-  return callers.length === 0 ? 'no other service may call it' : `only these services may call it: ${callers.join(', ')}`
+  return callers.length === 0
+    ? 'no other service may call it'
+    : `only these services may call it: ${callers.join(', ')}`
 }
 
 function deniedError(caller: Principal, descriptor: MethodDescriptor, reason: string): RpcError {

@@ -35,7 +35,9 @@ async function storeWorkflows(cluster: StoredCluster, name: string, databases: o
 
   await write({ [`${name}/orders/main.js`]: ORDERS })
   await deploy(cluster, { name, services: { ...databases, orders: { path: 'orders', count: 1 } } })
-  const [finished, waiting, queued] = [await place('first'), await place('second'), await place('third')]
+  const finished = await place('first')
+  const waiting = await place('second')
+  const queued = await place('third')
   const firstResult = await finish(finished)
   await until(/label-[\da-f-]{36}/, 'tasks', 'show', waiting, '--output', 'json')
   const [label] = /label-[\da-f-]{36}/.exec(await run('tasks', 'show', waiting, '--output', 'json')) ?? []

@@ -131,6 +131,8 @@ test('the guides deploy and operate a Django project', { skip: reasonToSkip() },
   const file = join(cwd, 'p2p.yaml')
   const addKeys = (yaml: string): void => {
     const base: unknown = existsSync(file) && parse(readFileSync(file, 'utf8'), { merge: true })
+    // A later block that names its project is a separate example.
+    if (base && yaml.startsWith('name:')) return
     writeFileSync(file, base ? stringify(merged(base, parse(yaml))) : yaml)
   }
   /** Adds a page's YAML to the file, and runs its commands. @param before what to do first, by the start of a command */

@@ -37,7 +37,7 @@ test("a trace crosses an older node, and the older release's log opens intact", 
   const { body } = await visit(port, 'shop.localhost', '/?item=bug')
   const trace = await eventually(
     () => getJson<Trace>(admin, `/api/traces/${/[\da-f]{32}/.exec(body)?.[0]}`),
-    ({ steps, cause = -1 }) => steps.length === 6 && steps[cause]?.error?.stack !== undefined,
+    ({ steps, cause = -1 }) => steps.length === 5 && steps[cause]?.error?.stack !== undefined,
   )
   assert.deepEqual(trace.steps.map(({ depth, name }) => `${depth} ${name}`).sort(), [
     '0 GET /',
@@ -45,9 +45,14 @@ test("a trace crosses an older node, and the older release's log opens intact", 
     '2 orders.placed',
     '2 shop-stock/reserve',
     '2 shop-stock/reserve',
-    '2 shop-stock/ship',
   ])
   const cause = trace.steps[trace.cause ?? -1]
   assert.deepEqual([cause?.node_id, cause?.error?.location], ['old', locationIn(STOCK, 'main.ts', 'new TypeError')])
   assert.deepEqual(trace.notes, [])
+
+  // The request has also queued a task, which is no step of the trace until it runs.
+  await eventually(
+    () => run('tasks', '--output', 'json'),
+    (text) => text.includes('takes its tasks once it has been upgraded'),
+  )
 })

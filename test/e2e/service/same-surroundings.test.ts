@@ -138,14 +138,17 @@ for (const hasSandbox of [true, false]) {
   }, async (t) => {
     const { home, top, folder, env, run, collect, called, plain } = await openLab(t, hasSandbox)
 
-    await t.test('in a test', { skip: !hasSandbox && 'a test has no sandbox' }, async () => {
-      const results = await collect(async (language) => {
-        const RESULTS = join(top, `${language}.json`)
-        await p2pRunner({ cwd: folder, env: { ...env, RESULTS } })('test', language)
-        return readFileSync(RESULTS, 'utf8')
+    // A test never has a sandbox, so one run is enough.
+    if (hasSandbox) {
+      await t.test('in a test', async () => {
+        const results = await collect(async (language) => {
+          const RESULTS = join(top, `${language}.json`)
+          await p2pRunner({ cwd: folder, env: { ...env, RESULTS } })('test', language)
+          return readFileSync(RESULTS, 'utf8')
+        })
+        assert.deepEqual(results, plain)
       })
-      assert.deepEqual(results, plain)
-    })
+    }
 
     await t.test('under p2p dev', async (t) => {
       const dev = startDev(t, ['--port', String(await freePort())], env, folder)
@@ -163,7 +166,10 @@ for (const hasSandbox of [true, false]) {
       assert.deepEqual(await called(), plain)
     })
 
-    await t.test('pushed', { skip: !hasSandbox && 'a push needs a sandbox' }, async (t) => {
+    // A push needs a sandbox.
+    if (!hasSandbox) return
+
+    await t.test('pushed', async (t) => {
       await writeFolder(folder, { 'p2p.yaml': projectFile('second') })
       commitFolder(folder)
       const port = await freePort()

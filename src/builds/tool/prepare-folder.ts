@@ -88,7 +88,8 @@ export async function prepareFolder(
   const packageFolders = paths
     .filter((path) => basename(path) === 'package.json' && !placeInRepository(path))
     .map((path) => join(within, dirname(path), 'node_modules'))
-  const keys = plan.keys.map((key) => `${key} ${version}`)
+  // Sources from different folders of a repository may share a cache, and a step's results lie in its own source's folder.
+  const keys = plan.keys.map((key) => `${key} ${version} ${within}`)
   const reused = restoreSteps(work, { ...plan, keys, packageFolders }, isRepeated)
 
   await removeFolder(join(work, 'previous'))

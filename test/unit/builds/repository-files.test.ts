@@ -16,6 +16,7 @@ import { hasSameRepositoryInputs, usedHashes } from '../../../src/builds/coordin
 import { packSource } from '../../../src/builds/tool/pack-source.ts'
 import { prepareFolder } from '../../../src/builds/tool/prepare-folder.ts'
 import { readSourceBundle } from '../../../src/builds/tool/read-source.ts'
+import { recordStep } from '../../../src/builds/tool/reusable-steps.ts'
 import { removeRepositoryFiles } from '../../../src/builds/tool/track-repository-reads.ts'
 import { placeInRepository } from '../../../src/bundles/contract/repository-files.ts'
 import { NO_PERMISSIONS } from '../../../src/bundles/permissions.ts'
@@ -220,4 +221,25 @@ test('a new folder repeats only a build that may look for it', ON_LINUX, async (
   for (const added of ['apps/blog/a', 'README.md']) assert.equal(await isReusedWith('true', added), true)
   assert.equal(await isReusedWith('true', 'tsconfig.json'), false)
   for (const command of ['ls ..', 'test ! -e ../blog']) assert.equal(await isReusedWith(command, 'apps/blog/a'), false)
+})
+
+test('an installation is reused only by a source in the same folder of the repository', ON_LINUX, async (t) => {
+  const { directory, pack } = await repositoryWith(t, { 'apps/web/package.json': '{}' })
+  const { bundle, digest, sizeBytes } = await pack()
+  const work = mkdtempSync(join(directory, 'shared'))
+  const plan = { keys: ['the same commands and inputs'], knowsInputs: true, isWorkspace: false }
+
+  const reusedSteps = async (within: string) => {
+    const source = { digest, sizeBytes, content: createReadStream(bundle) }
+    const reused = await prepareFolder(work, source, { isRepeated: true, isStrict: false, within, plan })
+    if (reused === 0) {
+      await writeFolder(join(work, 'app', within), { 'node_modules/tiny/index.js': '' })
+      recordStep(work, 0)
+    }
+    return reused
+  }
+
+  assert.equal(await reusedSteps('apps/web'), 0)
+  assert.equal(await reusedSteps('apps/web'), 1)
+  assert.equal(await reusedSteps('apps/twin'), 0)
 })

@@ -83,9 +83,10 @@ for (const [who, [uid, group]] of Object.entries(USERS)) {
     add('script', {}, { exec, dependsOn })
     const forking = `console.log((await import('node:child_process')).execSync('sh search.sh').toString())`
     add('forking', running('forking', forking), { dependsOn })
+    // The sandbox covers a socket with a device, so the path still exists.
     const reading = `const { statSync } = await import('node:fs')
       const paths = ${JSON.stringify(directories)}.flatMap((path) => [path + '/marker', path + '/marker.sock'])
-      console.log(['typescript found:', ...paths.filter((path) => { try { return statSync(path) } catch {} })].join(' '))`
+      console.log(['typescript found:', ...paths.filter((path) => { try { return !statSync(path).isCharacterDevice() } catch {} })].join(' '))`
     add('typescript', running('typescript', reading), { dependsOn })
 
     // The installed package is in a directory that only root can enter.

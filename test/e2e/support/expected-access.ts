@@ -67,7 +67,7 @@ export const FOR_PREVIEWS = [
   ...'status gateways hosts images layers segments artifacts artifacts/{digest} deployments deployments/{service}'
     .split(' ')
     .map((path) => `GET /api/${path}`),
-  ...['projects', 'operations', 'operations/{id}', 'previews'].map((path) => `GET /api/${path}`),
+  ...['projects', 'operations', 'operations/{id}', 'previews', 'services'].map((path) => `GET /api/${path}`),
   'POST /api/artifacts',
   'PUT /api/artifacts/{digest}',
   'POST /api/projects/{project}/database-form',

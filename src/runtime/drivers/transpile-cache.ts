@@ -105,11 +105,19 @@ export class TranspileCache {
 
     const sources = { folder: root, translated, shared: [...shared] }
     const index = join(directory, withShared ? INDEXES.shared : INDEXES.own)
-    await this.#files.makeDirectory(directory)
-    await replaceFile(this.#files, index, utf8(JSON.stringify(sources)), { isSynced: false })
+    await this.#writeIndex(index, utf8(JSON.stringify(sources)))
     const names = Object.values(translated).map((path) => basename(path))
     await this.#removeStale(directory, new Set([...names, ...Object.values(INDEXES)]))
     return { ...sources, index }
+  }
+
+  /** An unchanged index is not written again, so that a service can restart while the disk is full. */
+  async #writeIndex(path: string, content: Uint8Array): Promise<void> {
+    const stored = await this.#files.readFile(path).catch(() => undefined)
+    if (stored && Buffer.compare(stored, content) === 0) return
+
+    await this.#files.makeDirectory(dirname(path))
+    await replaceFile(this.#files, path, content, { isSynced: false })
   }
 
   /** A path in the code is no grant for the node's own files, nor for those that a deploy would not pack. */

@@ -47,7 +47,8 @@ test('the printed commands repair a disk that PostgreSQL has filled', {
   const filled = await p2p(['db', 'shell', 'shop-db', '--', '-v', 'ON_ERROR_STOP=0', '-c', FILL, '-c', FILL_LOG], {
     cwd,
   })
-  assert.match(filled.stderr, /PANIC.*No space left/)
+  // A background process of the server may be the first to find the log full.
+  assert.match(filled.stderr, /PANIC.*No space left|crash of another server process/)
   // Another writer takes what the crash has left, until not even the audit log can grow.
   const fillAndQuery = async () => {
     assert.throws(() => appendFileSync(join(disk, 'filler'), Buffer.alloc(600 * 2 ** 20)), { code: 'ENOSPC' })

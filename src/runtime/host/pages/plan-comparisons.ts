@@ -19,9 +19,12 @@ export interface PageComparisonNeeds {
 export interface PageComparison {
   running: VisitedSite
   previous: PreviousState
-  /** The keys of the pages that `previous` has found broken since the release command. */
-  brokenInBoth: ReadonlySet<string>
+  /** By page key. Lacks the pages that `previous` has found working since the release command. */
+  sinceMigration: ReadonlyMap<string, StateSinceMigration>
 }
+
+/** The state of a page in the previous version since the release command. It is unknown if that version does not run on this node. */
+export type StateSinceMigration = 'broken' | 'unknown'
 
 /** Chooses the pages that a candidate must pass: its own or its proxy's, and those of other services that lead to it. */
 export async function planComparisons(
@@ -74,7 +77,7 @@ async function compare(
   isGoneByThen: boolean,
 ): Promise<PageComparison> {
   const { service, pages } = running
-  const brokenInBoth = new Set<string>()
+  const sinceMigration = new Map<string, StateSinceMigration>()
   const timeoutMs = isRollback ? ROLLBACK_VISIT_MS : PREVIOUS_MS_MAX
   const stateOf = async (page: Page, visit = visitOnce): Promise<PageState | undefined> => {
     const key = pageKey(page)
@@ -83,18 +86,19 @@ async function compare(
     const runsHere = running.instanceOf(service) !== undefined
     const state = runsHere ? await visit(running, page, timeoutMs) : reportedState(needs.siteOf(service), page)
     const earlier = migration?.states[key]
+    if (earlier && !runsHere) sinceMigration.set(key, 'unknown')
     if (!earlier || state?.fault === undefined || state.fault === earlier.fault) return state
 
-    brokenInBoth.add(key)
+    sinceMigration.set(key, 'broken')
     return earlier
   }
-  if (!isGoneByThen && !isRollback) return { running, previous: stateOf, brokenInBoth }
+  if (!isGoneByThen && !isRollback) return { running, previous: stateOf, sinceMigration }
 
   // Visitors are waiting, so only the pages that work are worth a check.
   const states = await Promise.all(pages.map((page) => stateOf(page, visitBefore)))
   const working = pages.filter((_, index) => isUsable(states[index]))
   const previous: PreviousState = isGoneByThen ? async (page) => states[pages.indexOf(page)] : stateOf
-  return { running: { ...running, pages: working }, previous, brokenInBoth }
+  return { running: { ...running, pages: working }, previous, sinceMigration }
 }
 
 /** Returns a page's state on the nodes that run the previous version. */

@@ -20,7 +20,7 @@ import type { ReadyOptions } from '../all-ready.ts'
 import type { InstanceSupervisor } from '../instance-supervisor.ts'
 import type { PageCheck } from './check-page.ts'
 import { checkPages, hintsOf, type PreviousState, type VisitedSite } from './check-pages.ts'
-import { type PageComparisonNeeds, planComparisons } from './plan-comparisons.ts'
+import { type PageComparisonNeeds, planComparisons, type StateSinceMigration } from './plan-comparisons.ts'
 
 /** Time for a first page, which the deployment's deadline can extend. Visitors wait a minute for a service that has stopped first. */
 const START_MS = { min: 45_000, max: 600_000 }
@@ -105,13 +105,13 @@ export class PoolPages {
       if (!instance.isWithheld) await delay(this.#needs.clock, RELOAD_MS, signal)
 
       const limits = { startMs: this.#startMs, errorMs: ERROR_MS.refusal }
-      for (const { running, previous, brokenInBoth } of comparisons) {
+      for (const { running, previous, sinceMigration } of comparisons) {
         const instanceOf: VisitedSite['instanceOf'] = (name) =>
           name === spec.name ? instance : running.instanceOf(name)
         const checked = await this.#check({ ...running, instanceOf }, instance, { previous, limits })
         const broken = checked.find(({ isWorse }) => isWorse)?.result
         if (broken) {
-          const error = refusalOf(site, broken, hintsOf(instance), brokenInBoth.has(pageKey(broken)))
+          const error = refusalOf(site, broken, hintsOf(instance), sinceMigration.get(pageKey(broken)))
           this.#refusal = { generation: site.candidate, error }
           throw error
         }
@@ -227,11 +227,14 @@ function refusalOf(
   { service, isRollback = false, migration }: CheckedSite,
   { url, text, status }: PageResult,
   hints: readonly LogHint[],
-  isBrokenInBoth: boolean,
+  sinceMigration: StateSinceMigration | undefined,
 ): RpcError {
   const waited = status === undefined || status === 503 ? 'If the app needs longer to start, raise its deadline' : []
-  const comparison = `That page works in the ${isRollback ? 'current' : 'previous'} version`
+  const comparison = `That page ${sinceMigration ? 'worked' : 'works'} in the ${isRollback ? 'current' : 'previous'} version`
   const advice = [comparison, adviceFor(text, hints) ?? waited, overrideAdvice(isRollback)].flat()
-  const sentences = [`${url} ${text}`, isBrokenInBoth && migration ? migration.advice : advice].flat()
+  if (sinceMigration === 'unknown' && migration)
+    advice.push(`If it also fails once that version runs again, the data is the cause: ${migration.advice}`)
+
+  const sentences = [`${url} ${text}`, sinceMigration === 'broken' && migration ? migration.advice : advice].flat()
   return new RpcError('P2P_SERVICE_START_FAILED', sentences.join('. '), { service })
 }

@@ -3,6 +3,7 @@ import { type CheckedSite, overrideAdvice, type Page, pagesOf } from '../../../b
 import type { Deployment } from '../../contract/deployment.ts'
 import type { HostRoute } from '../../contract/host-steps.ts'
 import type { OperationKind } from '../../contract/operation.ts'
+import { usedServices } from '../../plan/index.ts'
 import type { DesiredState } from '../desired-state.ts'
 import type { NewOperation } from '../operations/operation-runner.ts'
 import {
@@ -164,7 +165,11 @@ export class OperationGate {
       const pages = publicPages(hosts, service, visits.checkOf(service))
       return visits.findBroken({ service, pages, before, routes: hosts.routesOf(service), limitMs: LAST_VISIT_MS })
     }
-    const broken = (await context.waitFor(Promise.all(services.filter(isAffected).map(findBroken)))).find(Boolean)
+
+    const affected = services.filter(isAffected)
+    const used = this.#usedBy(affected)
+    await context.waitFor(visits.waitForOldInstances(changed.filter((service) => used.has(service))))
+    const broken = (await context.waitFor(Promise.all(affected.map(findBroken)))).find(Boolean)
 
     // A deploy ends with the results of all services, which must not date from an earlier one.
     const rechecked = visits.recheck(services.filter((service) => broken || !changed.includes(service)))
@@ -182,6 +187,14 @@ export class OperationGate {
       else sentences.push(`To go back: p2p rollback ${subject}`)
     }
     return { state: 'failed', message: [...sentences, overrideAdvice(kind === 'rollback')].join('. ') }
+  }
+
+  /** Returns the services to which these connect, directly or through others. */
+  #usedBy(services: readonly string[]): Set<string> {
+    const usesOf = (service: string): string[] => usedServices(this.#needs.state.deployment(service) ?? {})
+    const used = new Set(services.flatMap(usesOf))
+    for (const service of used) for (const other of usesOf(service)) used.add(other)
+    return used
   }
 
   /** Lists the operation's deployments that may have changed data. */

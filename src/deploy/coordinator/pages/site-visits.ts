@@ -28,6 +28,8 @@ const FIRST_VISIT_MS = 5_000
 /** Together with the first visit, this fits into the 30 s for which a client waits. */
 const MOVE_VISIT_MS = 8_000
 const RECHECK = { msMax: 12_000, pollMs: 20 }
+/** By default, a replaced program gets 5 s for its open connections, and as long again to exit. */
+const OLD_INSTANCES = { msMax: 12_000, pollMs: 50 }
 
 export interface SiteVisitsNeeds extends AgentCallNeeds {
   log: Logger
@@ -134,6 +136,23 @@ export class SiteVisits {
       }
     }
     await Promise.all(services.flatMap((service) => this.checkingNodes(service).map((id) => recheckOn(id, service))))
+  }
+
+  /** Waits a while for the replaced instances of these services to exit. Until then, they answer on the connections that apps keep open. */
+  async waitForOldInstances(services: readonly string[]): Promise<void> {
+    const { clock, reconciler, state } = this.#needs
+    const deadlineMs = clock.nowMs() + OLD_INSTANCES.msMax
+    const hasOldInstance = ({ service, instances, finishing = [] }: AssignmentReport): boolean => {
+      if (!services.includes(service)) return false
+
+      const current = state.deployment(service)?.processGeneration
+      return finishing.length > 0 || instances.some(({ generation }) => generation !== current)
+    }
+
+    while (clock.nowMs() < deadlineMs) {
+      if (![...reconciler.reports().values()].some(({ assignments }) => assignments.some(hasOldInstance))) return
+      await delay(clock, OLD_INSTANCES.pollMs)
+    }
   }
 
   async #visit(request: VisitRequest): Promise<CheckedPage[]> {

@@ -19,7 +19,8 @@ export function recordTrustEvent(recorder: EventRecorder, event: TrustEvent, now
 function recordCertificate(recorder: EventRecorder, certificate: IssuedCertificate, nowMs: number): void {
   const { serial, node_id: holder, role, names, not_after_ms: notAfterMs, revoked_at_ms: revokedAtMs } = certificate
   const isServer = role === 'server'
-  const owner = isServer ? (names?.join(', ') ?? 'a server') : holder
+  // A gateway's own certificate has no names.
+  const owner = isServer ? names?.join(', ') || holder : holder
   const common = { timeMs: nowMs, kind: 'certificate', ...(!isServer && { nodeId: holder }) } as const
   if (revokedAtMs !== undefined) {
     recorder.observe(`revoked/${serial}`, 'revoked', () => ({

@@ -36,6 +36,9 @@ const STAGING: Target[] = [
 ]
 const EVERYTHING = [...PRODUCTION, UPLOADS, ...STAGING]
 
+const SDK_SERVICES = ['shop-orders', 'shop-staging-orders', 'books-invoices']
+const TASK_DATABASES = ['shop-db', 'shop-staging-db']
+
 const DEPLOYS = [
   ['deploy', 'shop'],
   ['deploy', 'books'],
@@ -74,7 +77,7 @@ class Trial {
     const earlier = p2pRunner({ ...this.#laptop, command: previousRelease(RELEASE_3_20), includesStderr: true })
     await writeFolder(this.#laptop.cwd, projectFiles(1, this.#ledgerPort))
     for (const args of [setupOf(this.#servers), ...DEPLOYS]) note(`p2p ${args.join(' ')}\n${await earlier(...args)}`)
-    for (const database of ['shop-db', 'shop-staging-db'])
+    for (const database of TASK_DATABASES)
       await earlier('db', 'shell', database, '--', '-c', 'CREATE TABLE numbers (number int)')
 
     await ledger.untilServed(EVERYTHING)
@@ -96,20 +99,31 @@ class Trial {
 
   /** While the only instance of a service restarts, 3.20 holds its requests for just 15 s, and drops the events of a project without `tasks`. */
   async addInstances(): Promise<void> {
-    for (const service of ['shop-orders', 'shop-staging-orders', 'books-invoices'])
-      await this.#run('scale', service, '2')
+    for (const service of SDK_SERVICES) await this.#run('scale', service, '2')
   }
 
   async upgrade(): Promise<void> {
-    const tarball = this.#tarball
     await this.#show('status')
 
-    const plan = await this.#run('upgrade', tarball, '--dry-run')
+    const plan = await this.#run('upgrade', this.#tarball, '--dry-run')
     assert.match(plan, /books: .*orders\.placed/)
     assert.match(plan, /shop: .*invoices\.sent/)
     assert.match(plan, /shop-staging: calls books-invoices\/who/)
+    assert.match(plan, /"p2p stop NAME --node NODE"/)
 
-    await this.#run('upgrade', tarball)
+    for (const [, node = ''] of plan.matchAll(/^ +\d+\. (\S+)$/gm)) await this.#upgradeNode(node)
+  }
+
+  /** Release 3.20 closes a node's task databases first, and then waits up to 30 s for its services. */
+  async #upgradeNode(node: string): Promise<void> {
+    const services = await this.#owner.json<{ service: string; nodes: string[] }[]>('services')
+    const local = services.filter(({ nodes }) => nodes.includes(node)).map(({ service }) => service)
+    const hasTaskDatabase = TASK_DATABASES.some((database) => local.includes(database))
+    const stopped = hasTaskDatabase ? SDK_SERVICES.filter((service) => local.includes(service)) : []
+
+    for (const service of stopped) await this.#run('stop', service, '--node', node)
+    await this.#run('upgrade', this.#tarball, '--node', node)
+    for (const service of stopped) await this.#run('start', service, '--node', node)
   }
 
   async keepGrants(): Promise<void> {

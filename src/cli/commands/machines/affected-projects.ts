@@ -51,6 +51,7 @@ function affectedLines(projects: readonly ProjectFacts[]): string[] {
     `Release 4.0 separates projects and environments.${lines.length > 0 ? ' This affects:' : ''}`,
     ...lines,
     'Release 3.20 can drop events and fail requests while the only instance of a TypeScript or Python service restarts. First run "p2p scale NAME 2" for each that has hosts or a method with "on".',
+    'If a project has the key "tasks", upgrade the node of that database on its own. Stop its TypeScript and Python services first, with "p2p stop NAME --node NODE".',
     `Afterwards, "p2p status" lists the grants that keep productions working, for you to keep or remove. Code that reads logs or metrics needs a grant from you. All steps: ${STEPS}`,
   ]
 }

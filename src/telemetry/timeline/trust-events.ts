@@ -20,7 +20,7 @@ function recordCertificate(recorder: EventRecorder, certificate: IssuedCertifica
   const { serial, node_id: holder, role, names, not_after_ms: notAfterMs, revoked_at_ms: revokedAtMs } = certificate
   const isServer = role === 'server'
   // A gateway's own certificate has no names.
-  const owner = isServer ? names?.join(', ') || holder : holder
+  const owner = isServer && names?.length ? names.join(', ') : holder
   const common = { timeMs: nowMs, kind: 'certificate', ...(!isServer && { nodeId: holder }) } as const
   if (revokedAtMs !== undefined) {
     recorder.observe(`revoked/${serial}`, 'revoked', () => ({

@@ -140,7 +140,7 @@ export class SiteVisits {
 
   /** Waits a while for the replaced instances of these services to exit. Until then, they answer on the connections that apps keep open. */
   async waitForOldInstances(services: readonly string[]): Promise<void> {
-    const { clock, reconciler, state } = this.#needs
+    const { clock, log, reconciler, state } = this.#needs
     const deadlineMs = clock.nowMs() + OLD_INSTANCES.msMax
     const hasOldInstance = ({ service, instances, finishing = [] }: AssignmentReport): boolean => {
       if (!services.includes(service)) return false
@@ -153,6 +153,7 @@ export class SiteVisits {
       if (![...reconciler.reports().values()].some(({ assignments }) => assignments.some(hasOldInstance))) return
       await delay(clock, OLD_INSTANCES.pollMs)
     }
+    log.warning('Checking pages while replaced instances are still stopping; the check may reach them', { services })
   }
 
   async #visit(request: VisitRequest): Promise<CheckedPage[]> {

@@ -21,7 +21,7 @@ type Values = Record<string, string>
 
 const APP = {
   'package.json': '{ "name": "shop", "scripts": { "build": "node build.js", "start": "node server.js" } }',
-  'build.js': `require('fs').writeFileSync('built.json', JSON.stringify({ title: process.env.VITE_TITLE, id: Math.random() }))`,
+  'build.js': `require('fs').writeFileSync('built.json', JSON.stringify({ env: process.env, id: Math.random() }))`,
   'server.js': `const fs = require('fs'), { env } = process
 require('http').createServer((request, response) => {
   if (env.APP_BROKEN) return response.writeHead(500).end()
@@ -38,6 +38,9 @@ const HISTORY = fc.tuple(
   fc.infiniteStream(fc.constantFrom('APP_A', 'APP_B', 'APP_KEY')),
   fc.infiniteStream(fc.constantFrom('two\nlines', ' "größer" ', '$HOME {port} {uses:x}', '<b>#=\\')),
 )
+
+/** The variables that a history changes and a build gets. APP_KEY is a secret. */
+const buildVariables = (env: Values): string => JSON.stringify([env['VITE_TITLE'], env['APP_A'], env['APP_B']])
 
 function projectFile(env: Values): string {
   const web = { path: '.', build: true, command: 'node server.js', hosts: ['shop.example'], 'healthy-for': '0s' }
@@ -74,7 +77,7 @@ test('after any history, the app sees what the list shows, and has lost nothing'
       env: Values
       notes: string
       version: string
-      built: { title?: string }
+      built: { env: Values }
     }
   }
   const repository = async () => (await getJson<ApiResult<'GET /api/repos'>>(api, '/api/repos')).repositories[0]
@@ -162,10 +165,12 @@ test('after any history, the app sees what the list shows, and has lost nothing'
       for (const hidden of Object.keys(file).filter((each) => each in stored))
         if (isDeploy || (kind === 'edit' && hidden === name))
           assert.match(said, new RegExp(`project variable ${hidden}`))
-      const isBuilt = now.built.title === stored['VITE_TITLE']
+
+      const wanted = buildVariables(now.env)
+      const isBuilt = buildVariables(now.built.env) === wanted
       if (kind === 'rollback' && !isBuilt) assert.match(said, /build may contain earlier values/)
-      else if (isDeploy || kind === 'compile') assert.ok(isBuilt)
-      else if (before.built.title === stored['VITE_TITLE']) assert.deepEqual(now.built, before.built)
+      else if (isDeploy || buildVariables(before.env) !== wanted) assert.ok(isBuilt)
+      else if (buildVariables(before.built.env) === wanted) assert.deepEqual(now.built, before.built)
     })
     before = now
   }
@@ -182,7 +187,7 @@ test('after any history, the app sees what the list shows, and has lost nothing'
         .sort(),
       ['APP_FIRST', 'APP_NOTES'],
     )
-    assert.deepEqual([env['APP_FIRST'], built.title], ['for previews', 'own'])
+    assert.deepEqual([env['APP_FIRST'], built.env['VITE_TITLE']], ['for previews', 'own'])
     assert.deepEqual((await visit('/')).env, before.env)
   })
 })

@@ -5,6 +5,7 @@ import { dirname, join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { installedProgram, packProgram } from '../../../scripts/install-program.ts'
+import { VERSION } from '../../../src/base/version.ts'
 import { linksIn } from '../../support/markdown-links.ts'
 import { send } from '../support/deployments.ts'
 import { signIn } from '../support/node-api.ts'
@@ -30,7 +31,7 @@ test('the tarball installed by npm is all that a new user needs', async (t) => {
   const home = makeHome(t, ['inventory'])
   const cwd = home.directory
   const succeeds = p2pRunner({ cwd, command })
-  assert.match(await succeeds('--version'), /^3\.\d+\.\d+\n$/)
+  assert.equal(await succeeds('--version'), `${VERSION}\n`)
 
   const port = await freePort()
   const common = { bind_address: '127.0.0.1' }

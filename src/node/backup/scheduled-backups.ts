@@ -37,7 +37,7 @@ export interface ScheduledBackupsOptions extends Omit<BackupJob, 'file'> {
 
 /** Backup state of one destination. */
 interface DestinationState {
-  /** Wall time of the last backup that passed its restore drill. */
+  /** Wall time at which the last backup that passed its restore drill began. It holds every earlier change. */
   lastGoodMs?: number
   /** Number of entries in that backup. */
   entries?: number
@@ -218,6 +218,7 @@ export class ScheduledBackups implements Component {
     const { state, clock, isOnline } = this.#needs
     const offline = places.flatMap((place) => (place.kind === 'node' && !isOnline(place.nodeId) ? place.nodeId : []))
     const essentials = this.#needs.essentials()
+    const beganMs = clock.wallMs()
     const { results, entries } = await this.#runJob(places, isInterim)
     if (this.#stopped.signal.aborted) return
     const nowMs = clock.wallMs()
@@ -227,7 +228,7 @@ export class ScheduledBackups implements Component {
       this.#attempted.set(to, essentials)
       this.#states[to] =
         reason === undefined
-          ? { lastGoodMs: nowMs, entries, essentials, ...(isInterim && { interim }) }
+          ? { lastGoodMs: beganMs, entries, essentials, ...(isInterim && { interim }) }
           : { ...before, failure: { reason, sinceMs: failure?.sinceMs ?? nowMs } }
       if (reason === undefined) this.#log.info('Backup completed and verified', { to, entries })
       else this.#log.warning('Backup failed', { to, reason })

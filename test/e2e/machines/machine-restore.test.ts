@@ -47,8 +47,10 @@ async function startBucket(t: Cleanup, servers: readonly Server[], laptop: Lapto
 /** Sets a secret, and waits until every destination has a backup of the coordinator with it. */
 async function backUpCoordinator(laptop: Laptop): Promise<void> {
   const { json } = shopOwner(laptop)
-  const sinceMs = Date.now()
-  await p2pRunner({ ...laptop, input: String(sinceMs) })('secrets', 'set', 'last')
+  await p2pRunner({ ...laptop, input: String(Date.now()) })('secrets', 'set', 'last')
+
+  const secrets = await json<{ name: string; updated_at_ms: number }[]>('secrets', 'list')
+  const sinceMs = secrets.find(({ name }) => name === 'last')!.updated_at_ms
   await eventually(
     () => json<ApiNodeStatus>('status'),
     ({ backup }) => backup?.places.every(({ last_good: time = '' }) => Date.parse(time) > sinceMs) === true,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { silentLogger } from '../../../../src/base/logging/log.ts'
+import { delay } from '../../../../src/base/time.ts'
 import type { BackupTarget } from '../../../../src/config/index.ts'
 import type { S3CredentialSources } from '../../../../src/node/backup/s3-credentials.ts'
 import type { BackupJob, DestinationResult } from '../../../../src/node/backup/backup-job.ts'
@@ -71,6 +72,22 @@ async function backups(t: TestContext) {
   t.after(() => vault.stop())
   return scene
 }
+
+test('a slow backup has the time at which it began, because it lacks later changes', async (t) => {
+  const scene = await backups(t)
+  let beganMs = 0
+  scene.answer = async () => {
+    beganMs = scene.clock.wallMs()
+    await delay(scene.clock, 60_000)
+    return [{ to: NAS.name }, { to: USB.name }]
+  }
+
+  const scheduled = await scene.start()
+  await scene.clock.run(HOUR_MS)
+
+  assert.equal(Date.parse(scheduled.status()[0]?.last_good ?? ''), beganMs)
+  await scheduled.stop()
+})
 
 test('backs up soon after the first start, then once per interval, even across restarts', async (t) => {
   const scene = await backups(t)

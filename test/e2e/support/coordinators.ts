@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import type { ApiCoordinators } from '../../../src/api/types.ts'
+import { SHARED_TASK_DATABASE } from '../../../src/base/services/databases.ts'
 import { startCluster } from './cluster.ts'
 import type { TestMachine } from './namespaces.ts'
 import { getJson, type NodeApi, signIn } from './node-api.ts'
@@ -79,8 +80,11 @@ export async function startForEtcd(
         ({ code }) => code === 0,
       )
     },
+    /** Leaves out the secrets of the task database, which three coordinators create if their machines have PostgreSQL. */
     secrets: async (): Promise<string[]> =>
-      (JSON.parse(await run('secrets', 'list', '-o', 'json')) as { name: string }[]).map(({ name }) => name),
+      (JSON.parse(await run('secrets', 'list', '-o', 'json')) as { name: string }[])
+        .map(({ name }) => name)
+        .filter((name) => !name.startsWith(`${SHARED_TASK_DATABASE}.`)),
     async kill(nodeId: string): Promise<void> {
       node(nodeId).kill('SIGKILL')
       await node(nodeId).exited

@@ -172,22 +172,26 @@ async function awaitReadiness(group: Group, joiners: Roster): Promise<string[]> 
       ),
     ),
   )
-  const unready = async () =>
-    (await survey(group)).find(({ nodeId, isHealthy }) => entryOf(joiners, nodeId) && !isHealthy)
-  await waitUntil(group, STEP_MS, async () => !(await unready()))
-  const late = await unready()
+  const joining = joiners.map(({ nodeId }) => nodeId)
+  const [late] = await unhealthyAfter(group, STEP_MS, joining)
   if (late) throw unfinishedError(late.nodeId, late.problems[0]?.text ?? 'it is not ready to take over')
   return notes.flat()
 }
 
-/** Adding a member again repairs nothing, so it must not succeed while that member cannot take over. */
-async function requireHealthy(group: Group, nodes: readonly NodeId[]): Promise<void> {
+/** Waits until all of `nodes` are healthy. @returns those that are still unhealthy after `limitMs` */
+async function unhealthyAfter(group: Group, limitMs: number, nodes: readonly NodeId[]): Promise<SurveyedMember[]> {
   let unhealthy: SurveyedMember[] = []
-  const isHealthy = async (): Promise<boolean> => {
+  await waitUntil(group, limitMs, async () => {
     unhealthy = (await survey(group)).filter((member) => nodes.includes(member.nodeId) && !member.isHealthy)
     return unhealthy.length === 0
-  }
-  if (await waitUntil(group, SETTLE_MS, isHealthy)) return
+  })
+  return unhealthy
+}
+
+/** Adding a member again repairs nothing, so it must not succeed while that member cannot take over. */
+async function requireHealthy(group: Group, nodes: readonly NodeId[]): Promise<void> {
+  const unhealthy = await unhealthyAfter(group, SETTLE_MS, nodes)
+  if (unhealthy.length === 0) return
   throw refusal(
     `add ${unhealthy.map(({ nodeId }) => nodeId).join(', ')}`,
     unhealthy.map(

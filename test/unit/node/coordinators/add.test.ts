@@ -46,3 +46,55 @@ test('adding a member again fails with its problem if it stays unhealthy', async
 test('adding a member again succeeds if it is healthy or recovers', async () => {
   for (const failures of [0, 2]) assert.equal((await addAgain(failures)).failures_tolerated, 1)
 })
+
+/** Finishes the addition of `b`. After it has joined, it responds only to the status requests that `responds` accepts, counted from 0. */
+async function add(responds: (request: number) => boolean) {
+  const clock = new SimulatedClock()
+  const gossip = new MemberTable('a').coordinator('a', { term: 1 }).coordinator('b', { term: 0 })
+  const leadership = {
+    roster: [
+      { nodeId: 'a', isVoter: false, state: 'active', address: 'a:8001' },
+      { nodeId: 'b', isVoter: false, state: 'joining', address: 'b:8001' },
+    ],
+    term: { isCurrent: () => true, store: { get: async () => undefined } },
+    save: async (roster: never) => void (leadership.roster = roster),
+  }
+  let requests: number | undefined
+  const ask = async (nodeId: string, action: string) => {
+    if (action === 'join') requests = 0
+    if (nodeId === 'b' && action === 'status' && requests !== undefined && !responds(requests++))
+      throw new Error('timed out')
+    const settings = settingDigests(config)
+    return { settings, wallMs: clock.wallMs(), hasQuorum: true, isCandidate: true, problems: [], peers: [] }
+  }
+  const group = {
+    clock,
+    config,
+    log: { info: () => {} },
+    node: {
+      gossip,
+      peers: new Map([['b', { peer: { role: 'coordinator' } }]]),
+      control: {
+        serving: { gateways: {}, deployments: { admin: { deployments: { list: () => [] } } } },
+        authority: { recovery: {}, ca: { holder: () => undefined } },
+      },
+    },
+    participant: { client: {}, stored: { store: 'external-etcd' }, noteRoster: async () => {} },
+    leadership,
+    signal: new AbortController().signal,
+    ask,
+  } as unknown as Group
+  const [changed] = await Promise.all([addCoordinators(group, { nodes: ['b'], voters: [] }), clock.run(60_000)])
+  return changed
+}
+
+test('adding a member succeeds whichever single status request it misses', async () => {
+  for (const missed of [0, 1, 2, 3]) assert.equal((await add((request) => request !== missed)).coordinators.length, 2)
+})
+
+test('adding a member fails if it stops responding after it has joined', async () => {
+  await assert.rejects(
+    add(() => false),
+    { code: 'P2P_CLUSTER_ETCD_UNAVAILABLE', message: /^Failed to add b: It does not respond \(timed out\)/ },
+  )
+})

@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { preloadHttpApp } from '../../api/index.ts'
 import type { ApiChangedCoordinators, ApiCoordinators } from '../../api/types.ts'
 import { assert } from '../../base/assert.ts'
@@ -59,7 +60,12 @@ const OPEN_ACTIONS: ReadonlySet<CoordinatorAction> = new Set(['roster', 'acme'])
 
 /** Loading these modules takes longer than loading the state, so a standby does it before it is elected. Never rejects. */
 async function preloadControlPlane(): Promise<void> {
-  await Promise.allSettled([import('../trust/authority.ts'), import('../control/control-plane.ts'), preloadHttpApp()])
+  const loads = [() => import('../trust/authority.ts'), () => import('../control/control-plane.ts'), preloadHttpApp]
+  for (const load of loads) {
+    await load().catch(() => {})
+    // Each load blocks the event loop, so the node responds to its peers in between.
+    await nextTurn()
+  }
 }
 
 /** Everything that a node does as one of several coordinators. A node loads this module only once it is involved. */

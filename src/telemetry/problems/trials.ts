@@ -11,6 +11,7 @@ import {
   type TrialRevision,
 } from '../../deploy/contract/trial.ts'
 import type { Finding } from '../contract/problem.ts'
+import { remedyOf } from './causes.ts'
 import type { Crash } from './crash-loops.ts'
 import { judgeCrashes, mayBeProvoked } from './crash-verdict.ts'
 import { neededBy } from './recent-changes.ts'
@@ -279,7 +280,14 @@ export class Trials implements TrialOutlooks {
       title: `Revision ${number} of ${project} failed its trial: ${title}`,
       brief: `keeps crashing since revision ${number}`,
       detail,
+      remedy: this.#crashRemedy(revision, service),
     }
+  }
+
+  /** A first revision cannot be undone, so it gets the remedy for its cause. A plain exit is left out, because its remedy is a rollback. */
+  #crashRemedy({ isFirst, remedy }: TrialRevision, service: string): string {
+    const { cause = 'exit', reason } = this.#needs.crashesOf(service).at(-1) ?? {}
+    return isFirst && cause !== 'exit' ? remedyOf({ cause, reason, service }) : remedy
   }
 
   /** Nobody may be watching when the cluster undoes a change, so that stays a problem for a while, or until the next change. */

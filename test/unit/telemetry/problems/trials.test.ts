@@ -46,6 +46,23 @@ test('a revision fails at the third crash, and without "undo: auto" is only repo
   assert.deepEqual(world.trials.findings(), [])
 })
 
+test('a first revision that keeps crashing gets the remedy for the cause, because there is nothing to go back to', async () => {
+  const remedyAfter = async (fields?: object) => {
+    const world = await TrialWorld.open(0)
+    await crashEvery20s(world, 3, fields)
+    assert.deepEqual(world.blamed, [1])
+    return world.trials.findings()[0]?.remedy ?? ''
+  }
+
+  assert.match(
+    await remedyAfter({ cause: 'out-of-memory', reason: 'memory limit exceeded' }),
+    /^Raise limits\.memoryMb/,
+  )
+  assert.match(await remedyAfter({ cause: 'out-of-memory', reason: 'heap out of memory' }), /--max-old-space-size/)
+  assert.match(await remedyAfter({ cause: 'health-check' }), /^Review the health check.*p2p logs worker$/)
+  assert.match(await remedyAfter(), /There is no earlier revision that worked/)
+})
+
 test('a trial and its undo survive changes of leader, and an undo is never undone', async () => {
   const world = await afterChange()
   await crashEvery20s(world, 2)
